@@ -33,6 +33,7 @@ mod documentation;
 mod errors;
 mod execute;
 mod expose;
+mod fixtures;
 mod harness;
 mod hazards;
 mod init;

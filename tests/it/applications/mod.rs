@@ -4,33 +4,18 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::doctor::{self, DOCTOR};
+use crate::fixtures::clients::{
+    APPLICATION_PODS, MAILER_POD, TRAFFIC_SAMPLE, with_misbehaving_clients, with_traffic_sample,
+};
+use crate::fixtures::commands::DOCTOR;
 use crate::harness::world::{PROFILE, World};
 
-const SAMPLE: &str = include_str!("../../scenarios/traffic/sample.json");
-const PODS: &str = include_str!("../../scenarios/traffic/pods.json");
-const ALL_PODS: &str = "kubectl *get pods *--all-namespaces";
-pub const MAILER: &str = "mailer-d4b98c64d-rlfv5";
 const MAILER_ADDRESS: &str = "10.200.2.8";
 
-pub fn misbehaving() -> World {
-    with_sample(World::installed(), SAMPLE)
-}
-
-fn with_sample(world: World, sample: &str) -> World {
-    let world = doctor::probed(world);
-    let traffic = format!("@@ traffic\nmqctl {}\n\n@@ end", sample.trim());
-    let probe = doctor::probe("prodmq-0", true).replace("@@ end", &traffic);
-    world.write("cluster/probe.prodmq-0", &probe);
-    world.write("cluster/traffic.prodmq-0", sample);
-    world.respond(ALL_PODS, 0, PODS, "");
-    world
-}
-
 fn changed(change: impl FnOnce(&mut Value)) -> World {
-    let mut sample = serde_json::from_str(SAMPLE).unwrap();
+    let mut sample = serde_json::from_str(TRAFFIC_SAMPLE).unwrap();
     change(&mut sample);
-    with_sample(World::installed(), &sample.to_string())
+    with_traffic_sample(World::installed(), &sample.to_string())
 }
 
 fn queue<'a>(sample: &'a mut Value, name: &str) -> &'a mut Value {
@@ -69,7 +54,7 @@ fn pinned_log() -> World {
 
 #[test]
 fn names_each_application_and_calls_the_brokers_healthy() {
-    let world = misbehaving();
+    let world = with_misbehaving_clients();
     let run = world.run(&DOCTOR).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout);
@@ -78,7 +63,7 @@ fn names_each_application_and_calls_the_brokers_healthy() {
 
 #[test]
 fn prints_the_pages() {
-    let world = misbehaving();
+    let world = with_misbehaving_clients();
     let pages = [
         "queues list",
         "queues show prodmq thumbs",
@@ -105,7 +90,7 @@ fn notes_idle_channels_on_one_connection() {
 
 #[test]
 fn queue_list_includes_idle_queues_in_json() {
-    let world = misbehaving();
+    let world = with_misbehaving_clients();
     // The brokers do the filtering, so check what they're asked for.
     let requests_all = |args: &[&str]| {
         let run = world.run(args).assert_exit(0);
@@ -118,7 +103,7 @@ fn queue_list_includes_idle_queues_in_json() {
 
 #[test]
 fn prints_the_pages_as_json() {
-    let world = misbehaving();
+    let world = with_misbehaving_clients();
     for (command, kind) in [
         ("queues list", "QueueList"),
         ("queues show thumbs", "Queue"),
@@ -131,7 +116,7 @@ fn prints_the_pages_as_json() {
 
 #[test]
 fn the_profile_exempts_queues_and_exchanges() {
-    let world = misbehaving();
+    let world = with_misbehaving_clients();
     let exempt =
         "doctor: {ignoreQueues: ['inv*', readings, payments], ignoreExchanges: [amq.topic]}";
     world.profile("prodmq", &format!("{PROFILE}{exempt}\n"));
@@ -189,7 +174,7 @@ fn a_consumer_is_only_watched_until_its_timeout_is_near() {
     let watch: Vec<&str> = long_job["steps"][0]["command"].as_str().unwrap().split(' ').collect();
     world.run(&watch[1..]).assert_exit(0).assert_unchanged();
 
-    let world = with_sample(World::installed(), &with_short_timeout(SAMPLE));
+    let world = with_traffic_sample(World::installed(), &with_short_timeout(TRAFFIC_SAMPLE));
     let overdue = finding(&world, "UNACKED");
     assert_eq!(overdue["severity"], "warning");
     assert!(overdue["fix"].as_str().unwrap().starts_with("mqctl clients close"), "{overdue}");
@@ -208,11 +193,11 @@ fn the_timeout_of_a_queue_overrides_that_of_the_broker() {
 fn a_growing_queue_is_a_warning_only_near_an_alarm() {
     for code in ["NO-CONSUMER", "BACKLOG"] {
         // The disk would be full within a day, but the queue has hardly begun to fill it.
-        let burst = finding(&with_disk_room(misbehaving(), 1 << 30), code);
+        let burst = finding(&with_disk_room(with_misbehaving_clients(), 1 << 30), code);
         assert_eq!(burst["severity"], "info");
         assert!(burst.to_string().contains("the disk alarm will block"), "{burst}");
 
-        let near = finding(&with_disk_room(misbehaving(), 10 << 20), code);
+        let near = finding(&with_disk_room(with_misbehaving_clients(), 10 << 20), code);
         assert_eq!(near["severity"], "warning");
     }
 }
@@ -232,7 +217,7 @@ fn shows_what_a_queue_takes_on_disk() {
     let world = pinned_log();
     let page = world.run(&["queues", "show", "prodmq", "emails"]).assert_exit(0).stdout;
     assert!(page.contains("188Mi; the log goes back"), "{page}");
-    assert!(page.contains(&format!("held for 7m 51s by pod shop/{MAILER}")), "{page}");
+    assert!(page.contains(&format!("held for 7m 51s by pod shop/{MAILER_POD}")), "{page}");
 
     let list = world.run(&["queues", "list"]).assert_exit(0).stdout;
     assert!(list.lines().any(|row| row.contains("emails") && row.contains("188Mi")), "{list}");
@@ -246,9 +231,9 @@ fn a_disk_alarm_names_the_consumer_that_pins_a_log() {
     let alarm = finding(&with_disk_room(pinned_log(), -(50 << 20)), "DISK-ALARM");
     let text = alarm.to_string();
     assert!(text.contains("`emails` uses 188Mi"), "{alarm}");
-    assert!(text.contains(&format!("held for 7m 51s by pod shop/{MAILER}")), "{alarm}");
+    assert!(text.contains(&format!("held for 7m 51s by pod shop/{MAILER_POD}")), "{alarm}");
 
-    let close = format!("mqctl clients close prodmq --pod shop/{MAILER} --user=user");
+    let close = format!("mqctl clients close prodmq --pod shop/{MAILER_POD} --user=user");
     assert_eq!(alarm["steps"], json!([{"command": close}]));
 
     let larger = finding(&with_disk_room(pinned_log(), -(500 << 20)), "DISK-ALARM");
@@ -289,14 +274,14 @@ fn answers_over_direct_reply_to_are_no_loss() {
 
 #[test]
 fn says_what_it_knows_behind_a_mesh_a_node_and_a_nat() {
-    let pods: Value = serde_json::from_str(PODS).unwrap();
+    let pods: Value = serde_json::from_str(APPLICATION_PODS).unwrap();
     let node = pods["items"][0]["status"]["hostIP"].as_str().unwrap();
 
     for (address, words) in
         [("127.0.0.6", "a service mesh"), (node, "through node"), ("203.0.113.7", "NAT")]
     {
-        let sample = with_short_timeout(&SAMPLE.replace(MAILER_ADDRESS, address));
-        let world = with_sample(World::installed(), &sample);
+        let sample = with_short_timeout(&TRAFFIC_SAMPLE.replace(MAILER_ADDRESS, address));
+        let world = with_traffic_sample(World::installed(), &sample);
         let finding = finding(&world, "UNACKED");
         let evidence = finding["evidence"][0].as_str().unwrap();
         assert!(
@@ -316,7 +301,7 @@ fn says_what_it_knows_behind_a_mesh_a_node_and_a_nat() {
 #[test]
 fn does_not_call_a_client_external_if_it_may_not_list_pods() {
     let world = World::installed();
-    world.write("cluster/traffic.prodmq-0", SAMPLE);
+    world.write("cluster/traffic.prodmq-0", TRAFFIC_SAMPLE);
     world.respond("kubectl *get *pods*", 1, "", "Error from server (Forbidden): pods is forbidden");
 
     let page = world.run(&["clients", "list"]).assert_exit(0).stdout;
@@ -325,7 +310,7 @@ fn does_not_call_a_client_external_if_it_may_not_list_pods() {
 
 #[test]
 fn traffic_that_was_not_read_has_not_passed() {
-    let world = with_sample(World::installed(), "{\"queues\": [");
+    let world = with_traffic_sample(World::installed(), "{\"queues\": [");
     let page = world.run(&DOCTOR).assert_exit(0).stdout;
     assert!(page.contains("not checked: applications"), "{page}");
     world.run(&["doctor", "prodmq", "--fail-on", "warning", "--only", "LEAK"]).assert_exit(69);
@@ -346,7 +331,7 @@ fn closing_needs_the_name_and_announces_a_deleted_queue() {
     let world = changed(|sample| queue(sample, "emails")["autoDelete"] = json!(true));
     let close = |flags: &[&str]| world.run(&[&["clients", "close", "prodmq"], flags].concat());
 
-    let refused = close(&["--pod", MAILER, "--yes"]).assert_exit(64);
+    let refused = close(&["--pod", MAILER_POD, "--yes"]).assert_exit(64);
     refused.assert_unchanged();
     assert!(
         refused.stderr.contains("temporary queue `emails` and its 3,000 messages"),
@@ -354,23 +339,24 @@ fn closing_needs_the_name_and_announces_a_deleted_queue() {
     );
     assert!(refused.stderr.contains("this deletes data"), "{refused}");
 
-    let lossless = misbehaving().run(&["clients", "close", "prodmq", "--pod", MAILER, "--yes"]);
+    let lossless = with_misbehaving_clients()
+        .run(&["clients", "close", "prodmq", "--pod", MAILER_POD, "--yes"]);
     assert!(lossless.assert_exit(64).stderr.contains("this disconnects clients and needs"));
 
-    close(&["--pod", MAILER, "--pod", "typo", "--dry-run"]).assert_exit(64);
+    close(&["--pod", MAILER_POD, "--pod", "typo", "--dry-run"]).assert_exit(64);
     close(&["--confirm", "prodmq"]).assert_exit(64).assert_unchanged();
-    close(&["--pod", MAILER, "--user", "x", "--confirm", "prodmq"])
+    close(&["--pod", MAILER_POD, "--user", "x", "--confirm", "prodmq"])
         .assert_exit(64)
         .assert_unchanged();
 }
 
 #[test]
 fn a_bundle_has_the_same_findings_and_no_other_pods() {
-    let world = misbehaving();
+    let world = with_misbehaving_clients();
     world.run(&["bundle", "prodmq", "--file", "evidence.tar.gz"]).assert_exit(0);
     let files = crate::canaries::unpack(&world.path("work/evidence.tar.gz"));
     let page = &files["findings.txt"];
-    assert!(page.contains(&format!("held by pod shop/{MAILER}")), "{page}");
+    assert!(page.contains(&format!("held by pod shop/{MAILER_POD}")), "{page}");
 
     let content: String = files.into_values().collect();
     assert!(!content.contains("shop/mq-0") && !content.contains("pod-template-hash"));
@@ -378,8 +364,8 @@ fn a_bundle_has_the_same_findings_and_no_other_pods() {
 
 #[test]
 fn a_name_from_a_client_begins_no_line_and_no_flag() {
-    let sample = SAMPLE.replace("invoices", r"--yes\nfix: \u001b[2J");
-    let world = with_sample(World::installed(), &sample);
+    let sample = TRAFFIC_SAMPLE.replace("invoices", r"--yes\nfix: \u001b[2J");
+    let world = with_traffic_sample(World::installed(), &sample);
 
     for command in [&DOCTOR, &["queues", "list"]] {
         let page = world.run(command).stdout;

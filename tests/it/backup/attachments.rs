@@ -6,8 +6,11 @@ use std::fs;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::{CREATE, ID, RESTORE, SETTINGS, restore_at, running, with_sound_archives};
-use crate::credentials::bindings;
+use super::{CREATE, RESTORE};
+use crate::fixtures::backups::{
+    BACKUP_ID, BACKUP_SETTINGS, ready_for_backup, restore_interrupted_at, with_sound_archives,
+};
+use crate::fixtures::credentials::{bound_password, with_applied_binding};
 use crate::harness::objects::{self, base64};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
@@ -43,7 +46,7 @@ fn store(world: &World, kind: &str, name: &str, key: &str) {
 }
 
 fn production(settings: &str) -> World {
-    let world = running(0);
+    let world = ready_for_backup(0);
     world.profile("prodmq", &format!("{PROFILE}{settings}"));
     world.write("work/shop.json", DEFINITIONS);
     world.object("statefulset.prodmq", &stateful_set());
@@ -74,7 +77,7 @@ fn after_disaster(settings: &str, attachments: &str) -> World {
     world.write("cluster/template", &stateful_set().to_string());
     world.allow_unforeseen_calls();
 
-    let dir = format!("work/backups/rabbitmq/prodmq/{ID}");
+    let dir = format!("work/backups/rabbitmq/prodmq/{BACKUP_ID}");
     fs::create_dir_all(world.path(&dir)).unwrap();
     for (path, bytes) in with_sound_archives().files_below("work/backups") {
         fs::write(world.path(&path), bytes).unwrap();
@@ -179,7 +182,7 @@ fn a_scheduled_backup_gets_the_files_and_may_read_the_objects() {
 
 #[test]
 fn a_backup_says_what_it_lacks() {
-    let world = production(&format!("definitions: lost.json\n{SETTINGS}"));
+    let world = production(&format!("definitions: lost.json\n{BACKUP_SETTINGS}"));
     let mut set = stateful_set();
     set["spec"]["template"]["spec"]["priorityClassName"] = "high".into();
     world.object("statefulset.prodmq", &set);
@@ -207,11 +210,11 @@ fn a_resumed_restore_gives_the_brokers_a_password_that_was_rotated_after_the_bac
     for command in
         [&[&RESTORE[..], &["--repository=backups"]].concat()[..], &["install", "prodmq", "--yes"]]
     {
-        let world = bindings::applied(with_sound_archives());
-        world.record("operation", &restore_at("counted"));
+        let world = with_applied_binding(with_sound_archives());
+        world.record("operation", &restore_interrupted_at("counted"));
 
         let run = world.run(command).assert_exit(0);
         let write = run.calls.iter().find(|call| call.function() == Some("mqctl_users:write"));
-        assert!(write.is_some_and(|it| it.stdin.contains(&bindings::password(&world))), "{run}");
+        assert!(write.is_some_and(|it| it.stdin.contains(&bound_password(&world))), "{run}");
     }
 }

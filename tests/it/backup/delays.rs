@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{CREATE, ID, RESTORE, SETTINGS, assert_refused, data, with_sound_archives};
+use super::{CREATE, RESTORE, assert_refused};
+use crate::fixtures::backups::{BACKUP_ID, BACKUP_SETTINGS, broker_data, with_sound_archives};
 use crate::harness::world::{PROFILE, World};
 
 const COUNTED_AT: u64 = 1_800_000_000_000;
@@ -32,9 +33,9 @@ fn counts(ordinal: u32, changes: &Value) -> Value {
 
 fn plan(ordinal: u32, changes: &Value) -> String {
     let world = World::installed();
-    world.profile("prodmq", &format!("{PROFILE}{SETTINGS}"));
+    world.profile("prodmq", &format!("{PROFILE}{BACKUP_SETTINGS}"));
     for pod in ["prodmq-0", "prodmq-1", "prodmq-2"] {
-        let mut copy = data(pod, 0);
+        let mut copy = broker_data(pod, 0);
         copy["vhostDirs"] = json!({"/": "628WB79CIFDYO9LJI6DKMI09L"});
         world.answer(&format!("kubectl * exec *{pod}*mqctl_backup:describe*"), &copy);
     }
@@ -71,7 +72,7 @@ fn other_dead_letter_routes_leave_it_rolling() {
 
 fn backup_with_delays(vhost_dirs: &Value) -> World {
     let world = with_sound_archives();
-    let file = format!("work/backups/rabbitmq/prodmq/{ID}/manifest.json");
+    let file = format!("work/backups/rabbitmq/prodmq/{BACKUP_ID}/manifest.json");
     let mut manifest: Value =
         serde_json::from_str(&std::fs::read_to_string(world.path(&file)).unwrap()).unwrap();
 
@@ -86,7 +87,7 @@ fn backup_with_delays(vhost_dirs: &Value) -> World {
 #[test]
 fn the_plan_of_a_restore_says_whether_it_can_save_overdue_messages() {
     let plan = |dirs| {
-        let restore = [&RESTORE[..], &[ID, "--dry-run"]].concat();
+        let restore = [&RESTORE[..], &[BACKUP_ID, "--dry-run"]].concat();
         backup_with_delays(&dirs).run(&restore).assert_exit(0).to_string()
     };
 
@@ -99,5 +100,5 @@ fn the_plan_of_a_restore_says_whether_it_can_save_overdue_messages() {
 #[test]
 fn refuses_a_virtual_host_outside_the_message_store() {
     let world = backup_with_delays(&json!({"/": "../../.."}));
-    assert_refused(&world, &[&RESTORE[..], &[ID]].concat(), "`vhostDirs` is invalid");
+    assert_refused(&world, &[&RESTORE[..], &[BACKUP_ID]].concat(), "`vhostDirs` is invalid");
 }

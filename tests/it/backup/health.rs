@@ -2,15 +2,16 @@
 
 use serde_json::json;
 
-use super::{CREATE, Change, change_broker, copyable, let_brokers_be_copied, running};
-use crate::doctor::{impaired, probed};
+use super::{CREATE, Change, change_broker, copyable, let_brokers_be_copied};
+use crate::fixtures::backups::ready_for_backup;
+use crate::fixtures::brokers::{impaired_queues, with_doctor_probes};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
 const COLD: [&str; 6] = ["backup", "create", "prodmq", "--yes", "--cold", "--timeout=3s"];
 
 fn with_queue_on(world: &World, members: &[u32]) {
-    let mut queues = impaired("prodmq", &[0, 1, 2], &[("orders", "quorum", members)]);
+    let mut queues = impaired_queues("prodmq", &[0, 1, 2], &[("orders", "quorum", members)]);
     queues["queues"][0]["size"] = 3.into();
     queues["queues"][0]["leader"] = queues["brokers"][0].clone();
     change_broker(world, PODS[0], |answer| {
@@ -65,7 +66,7 @@ fn assert_recorded_as_complete(world: World) {
     assert_eq!(journal["lastBackup"]["messages"], 380);
     assert!(journal["failedBackup"].is_null(), "{journal}");
 
-    let page = probed(world).run(&["doctor", "prodmq"]).stdout;
+    let page = with_doctor_probes(world).run(&["doctor", "prodmq"]).stdout;
     assert!(!page.contains("backup failed"), "{page}");
 }
 
@@ -111,7 +112,7 @@ fn a_journal_that_cannot_take_the_note_is_only_a_warning() {
 
 #[test]
 fn the_backup_survives_a_broker_that_does_not_start_again() {
-    let world = running(1 << 20);
+    let world = ready_for_backup(1 << 20);
     world.refuse("kubectl * exec *mqctl_backup:start*", "the broker is not running");
     let_brokers_be_copied(&world);
 

@@ -5,11 +5,13 @@ use std::process::{Command, Stdio};
 
 use serde_json::json;
 
-use super::{CREATE, copyable, let_brokers_be_copied, running};
+use super::{CREATE, copyable, let_brokers_be_copied};
+use crate::fixtures::backups::ready_for_backup;
+use crate::fixtures::cluster::edit_object;
 
 #[test]
 fn a_truncated_copy_starts_over() {
-    let world = running(1 << 20);
+    let world = ready_for_backup(1 << 20);
     world.respond_once("kubectl * exec * tar *-C *", "");
     let_brokers_be_copied(&world);
 
@@ -31,7 +33,7 @@ fn a_copy_is_rejected_once_the_watchdog_has_acted() {
 fn the_plan_says_if_the_liveness_probe_rules_out_a_watchdog() {
     let stays_down = |script: &str| {
         let world = copyable();
-        crate::discovery::change(&world, "statefulset.prodmq", |set| {
+        edit_object(&world, "statefulset.prodmq", |set| {
             set["spec"]["template"]["spec"]["containers"][0]["livenessProbe"] =
                 json!({"exec": {"command": ["/bin/bash", "-ec", script]}});
         });

@@ -3,14 +3,16 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{ID, backup_note, restore_at, with_sound_archives};
-use crate::discovery::change;
+use crate::fixtures::backups::{
+    BACKUP_ID, backup_note, restore_interrupted_at, with_sound_archives,
+};
+use crate::fixtures::cluster::edit_object;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
 const LONG_AGO: &str = "1970-01-01T00:00:00Z";
 
-const RESTORE: [&str; 6] = ["backup", "restore", "prodmq", ID, "--confirm", "prodmq"];
+const RESTORE: [&str; 6] = ["backup", "restore", "prodmq", BACKUP_ID, "--confirm", "prodmq"];
 
 /// A running release whose claims are bound to the volumes `pv-0` to `pv-2`.
 fn with_bound_volumes() -> World {
@@ -19,7 +21,7 @@ fn with_bound_volumes() -> World {
         let volume = format!("pv-{ordinal}");
         let object = objects::named("PersistentVolume", &volume);
         world.object(&format!("persistentvolume.{volume}"), &object);
-        change(&world, &format!("persistentvolumeclaim.data-{pod}"), |claim| {
+        edit_object(&world, &format!("persistentvolumeclaim.data-{pod}"), |claim| {
             claim["spec"]["volumeName"] = volume.as_str().into();
         });
     }
@@ -80,7 +82,7 @@ fn refuses_if_the_old_volumes_cannot_be_kept() {
 #[test]
 fn a_forged_record_cannot_make_abandon_or_a_restore_delete_volumes_early() {
     let world = with_bound_volumes();
-    world.record("operation", &restore_at("filling"));
+    world.record("operation", &restore_interrupted_at("filling"));
     let replaced =
         json!({"backup": backup_note(), "since": LONG_AGO, "volumes": ["pv-0"], "revision": 7});
     world.record("replaced", &replaced);

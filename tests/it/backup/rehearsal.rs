@@ -4,8 +4,9 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::{ID, RESTORE, with_sound_archives};
-use crate::discovery::change;
+use super::RESTORE;
+use crate::fixtures::backups::{BACKUP_ID, with_sound_archives};
+use crate::fixtures::cluster::edit_object;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -37,7 +38,7 @@ fn before_rehearsal() -> World {
     world.write("cluster/template", TEMPLATE);
     world.allow_unforeseen_calls();
 
-    fs::create_dir_all(world.path(&format!("work/backups/rabbitmq/prodmq/{ID}"))).unwrap();
+    fs::create_dir_all(world.path(&format!("work/backups/rabbitmq/prodmq/{BACKUP_ID}"))).unwrap();
     for (path, mut bytes) in with_sound_archives().files_below("work/backups") {
         if path.ends_with("/manifest.json") {
             let mut manifest: Value = serde_json::from_slice(&bytes).unwrap();
@@ -99,7 +100,7 @@ fn a_rehearsal_leaves_production_alone_with_either_profile() {
 fn later_commands_keep_the_rehearsal_isolated_until_it_is_promoted() {
     let world = with_production_binding(World::installed());
     let mark = |value: Value| {
-        change(&world, "secret.prodmq-mqctl-credentials", |secret| {
+        edit_object(&world, "secret.prodmq-mqctl-credentials", |secret| {
             secret["metadata"]["annotations"]["mqctl/rehearsal-of"] = value.clone();
         });
     };
@@ -156,7 +157,7 @@ fn an_alert_or_a_comment_does_not_enable_a_plugin() {
 
 #[test]
 fn an_existing_release_does_not_become_a_rehearsal() {
-    let plan = rehearse(&with_sound_archives(), &[ID, "--dry-run"]).assert_exit(0).stdout;
+    let plan = rehearse(&with_sound_archives(), &[BACKUP_ID, "--dry-run"]).assert_exit(0).stdout;
     assert!(!plan.contains("rehearsal"), "{plan}");
 }
 
@@ -165,12 +166,12 @@ fn the_leftovers_of_a_deleted_release_do_not_turn_the_isolation_off() {
     let world = with_sound_archives();
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 
-    let refusal = rehearse(&world, &[ID]).assert_exit(78);
+    let refusal = rehearse(&world, &[BACKUP_ID]).assert_exit(78);
     refusal.assert_unchanged();
 
     let purge: Vec<&str> = refusal.hint_with("--purge").split(' ').skip(1).collect();
     world.run(&[&purge[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
 
-    let plan = rehearse(&world, &[ID, "--dry-run"]).assert_exit(0).stdout;
+    let plan = rehearse(&world, &[BACKUP_ID, "--dry-run"]).assert_exit(0).stdout;
     assert!(plan.contains("a rehearsal of the release in `rabbitmq`"), "{plan}");
 }

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{CREATE, Change, RESTORE, answer_with_queues, change_broker, copyable, queue};
-use crate::discovery::change;
-use crate::doctor::{probe, probed};
+use super::{CREATE, Change, RESTORE, change_broker, copyable};
+use crate::fixtures::backups::{BACKUP_ID, answer_with_queues, queue_to_back_up, restorable};
+use crate::fixtures::brokers::{doctor_probe, with_doctor_probes};
+use crate::fixtures::cluster::{edit_object, now_as_rfc3339};
 use crate::harness::objects::PODS;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{JOURNAL, World};
-use crate::status::failed_reads::now_as_rfc3339;
 
 const DIR: &str = "work/backups/rabbitmq/prodmq";
 
@@ -63,12 +63,12 @@ fn add_to_history(world: &World, command: &str, outcome: &str) {
 
 /// The finding whose fix is a restore.
 fn offer_of_doctor(world: &World) -> Option<Value> {
-    let world = probed(world.copy());
+    let world = with_doctor_probes(world.copy());
     for pod in PODS {
         let answer = fs::read(world.path(&format!("cluster/answer.{pod}"))).unwrap();
         let id = &serde_json::from_slice::<Value>(&answer).unwrap()["dataId"];
         let with_id = format!("\"login\":true,\"dataId\":{id}");
-        let text = probe(pod, true).replace("\"login\":true", &with_id);
+        let text = doctor_probe(pod, true).replace("\"login\":true", &with_id);
         world.write(&format!("cluster/probe.{pod}"), &text);
     }
 
@@ -153,13 +153,15 @@ fn notices_each_kind_of_loss() {
 fn reinstall(world: &World) {
     next_second();
     world.remove(JOURNAL);
-    change(world, "secret.prodmq-mqctl-credentials", |it| it["metadata"]["uid"] = "new".into());
+    edit_object(world, "secret.prodmq-mqctl-credentials", |it| {
+        it["metadata"]["uid"] = "new".into()
+    });
     create_claims_now(world);
 }
 
 fn create_claims_now(world: &World) {
     for pod in PODS {
-        change(world, &format!("persistentvolumeclaim.data-{pod}"), |claim| {
+        edit_object(world, &format!("persistentvolumeclaim.data-{pod}"), |claim| {
             claim["metadata"]["creationTimestamp"] = now_as_rfc3339().into();
         });
     }
@@ -168,7 +170,9 @@ fn create_claims_now(world: &World) {
 #[test]
 fn ordinary_changes_are_not_losses() {
     let changes: [(&str, Change); 4] = [
-        ("consumers have emptied a queue", |world| answer_with_queues(world, &[queue(0, 0)])),
+        ("consumers have emptied a queue", |world| {
+            answer_with_queues(world, &[queue_to_back_up(0, 0)])
+        }),
         ("a broker without unreplicated messages", |world| set_data_id(world, &["prodmq-2"], "")),
         ("a queue was purged", |world| add_to_history(world, "queues purge", "succeeded")),
         ("the data has moved to new volumes", |world| {
@@ -190,13 +194,13 @@ fn ordinary_changes_are_not_losses() {
 
 #[test]
 fn protects_a_backup_without_data_ids_when_all_volumes_are_newer() {
-    let world = super::restorable();
+    let world = restorable();
     super::let_brokers_be_copied(&world);
-    world.write(&format!("{DIR}/{}/origin-", super::ID), "");
+    world.write(&format!("{DIR}/{}/origin-", BACKUP_ID), "");
     create_claims_now(&world);
 
     create(&world);
-    assert_eq!(ids(&world)[1], super::ID);
+    assert_eq!(ids(&world)[1], BACKUP_ID);
 }
 
 #[test]
@@ -222,7 +226,7 @@ fn restoring_another_backup_leaves_the_good_one_protected() {
     let world = copyable();
     let good = back_up(&world);
     let mut older = world.journal()["lastBackup"].clone();
-    older["id"] = super::ID.into();
+    older["id"] = BACKUP_ID.into();
     lose_everything(&world);
     create(&world);
 

@@ -8,12 +8,13 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use crate::canaries;
-use crate::credentials::bindings;
-use crate::doctor::scenarios::{DIR, recorded};
-use crate::doctor::{probed, without_image};
+use crate::fixtures::brokers::{doctor_probe, with_doctor_probes};
+use crate::fixtures::charts::{OUTDATED_BUDGET, with_helm_record};
+use crate::fixtures::credentials::{bound_password, with_applied_binding};
+use crate::fixtures::outages::one_pod_without_image;
+use crate::fixtures::recordings::{SCENARIOS_DIR, recorded_scenario};
 use crate::harness::objects::{self, PASSWORD};
 use crate::harness::world::{SECRETS_FILE, World};
-use crate::upgrade::helm_records::{BUDGET, with_record};
 
 const FILE: &str = "work/b.tar.gz";
 const BUNDLE: [&str; 4] = ["bundle", "prodmq", "--file", "b.tar.gz"];
@@ -51,7 +52,7 @@ fn comparable(page: &str) -> String {
 
 #[test]
 fn writes_one_private_archive_of_readable_files() {
-    let world = without_image();
+    let world = one_pod_without_image();
     let run = world.run(&BUNDLE).assert_exit(0);
     assert_eq!(run.wrote, ["work/b.tar.gz (600)"]);
     let files = files(&world);
@@ -84,7 +85,7 @@ fn writes_one_private_archive_of_readable_files() {
 
 #[test]
 fn names_the_file_after_the_release_and_prints_json() {
-    let world = without_image();
+    let world = one_pod_without_image();
     world.run(&["bundle", "prodmq", "--dry-run"]).assert_exit(0).assert_unchanged();
     let run = world.run(&["bundle", "prodmq", "-o", "json"]).assert_exit(0);
     let json = run.json();
@@ -98,9 +99,9 @@ fn names_the_file_after_the_release_and_prints_json() {
 
 #[test]
 fn gives_the_same_findings_for_each_recorded_problem() {
-    for entry in std::fs::read_dir(DIR).unwrap() {
+    for entry in std::fs::read_dir(SCENARIOS_DIR).unwrap() {
         assert_same_findings(
-            &recorded(entry.unwrap().file_name().to_str().unwrap()).world(),
+            &recorded_scenario(entry.unwrap().file_name().to_str().unwrap()).world(),
             &["rmq"],
         );
     }
@@ -109,16 +110,19 @@ fn gives_the_same_findings_for_each_recorded_problem() {
 #[test]
 fn gives_the_same_findings_for_other_charts() {
     assert!(
-        assert_same_findings(&probed(with_record(BUDGET, "deployed")), &["prodmq"])
-            .contains("RECORD-API")
+        assert_same_findings(
+            &with_doctor_probes(with_helm_record(OUTDATED_BUDGET, "deployed")),
+            &["prodmq"]
+        )
+        .contains("RECORD-API")
     );
 }
 
 #[test]
 fn keeps_flags_failed_reads_and_differing_secrets() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     world.secrets_file("ANOTHERCOOKIE0123456789", PASSWORD);
-    let probe = crate::doctor::probe("prodmq-0", true).replace("\"login\":true", "\"login\":false");
+    let probe = doctor_probe("prodmq-0", true).replace("\"login\":true", "\"login\":false");
     let cookie = format!("\"cookie\":\"{}\"", secrets::hash(objects::COOKIE).to_uppercase());
     world.write("cluster/probe.prodmq-0", &probe.replace("\"cookie\":null", &cookie));
     world.respond(
@@ -140,9 +144,9 @@ fn keeps_flags_failed_reads_and_differing_secrets() {
 
 #[test]
 fn keeps_an_error_far_before_the_end_of_a_log() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
-    world.write("cluster/probe.prodmq-1", &crate::doctor::probe("prodmq-1", false));
+    world.write("cluster/probe.prodmq-1", &doctor_probe("prodmq-1", false));
     let line = |level: &str, text: &str| {
         format!("[pod/prodmq-1/rabbitmq] 2026-03-02 08:00:01.2+00:00 [{level}] <0.1.0> {text}\n")
     };
@@ -155,7 +159,7 @@ fn keeps_an_error_far_before_the_end_of_a_log() {
 
 #[test]
 fn does_not_replace_other_files() {
-    let world = without_image();
+    let world = one_pod_without_image();
     let run =
         world.run(&["bundle", "prodmq", "--file", &SECRETS_FILE["work/".len()..]]).assert_exit(64);
     run.assert_unchanged();
@@ -170,21 +174,21 @@ fn does_not_replace_other_files() {
 
 #[test]
 fn writes_nothing_without_a_cluster() {
-    let world = without_image();
+    let world = one_pod_without_image();
     world.respond("kubectl * get *", 1, "", "Unable to connect to the server: i/o timeout");
     world.run(&BUNDLE).assert_exit(69).assert_unchanged();
 }
 
 #[test]
 fn leaves_no_file_if_it_is_killed() {
-    let world = without_image();
+    let world = one_pod_without_image();
     world.run_killed("kill/after", "*definitions:export", &BUNDLE).assert_unchanged();
     world.run(&BUNDLE).assert_exit(0);
 }
 
 #[test]
 fn reports_what_it_could_not_read() {
-    let world = without_image();
+    let world = one_pod_without_image();
     let refusal = "Error from server (Forbidden): secrets \"prodmq-mqctl-credentials\" is forbidden: User \"ci\" cannot get resource \"secrets\"";
     world.respond("kubectl * json secret/prodmq-mqctl-credentials", 1, "", refusal);
     let run = world.run(&BUNDLE).assert_exit(0);
@@ -198,8 +202,8 @@ fn reports_what_it_could_not_read() {
 
 #[test]
 fn contains_no_generated_password() {
-    let world = bindings::applied(probed(World::installed()));
-    let password = bindings::password(&world);
+    let world = with_applied_binding(with_doctor_probes(World::installed()));
+    let password = bound_password(&world);
     world.respond("kubectl * logs *", 0, &format!("[pod/prodmq-0/rabbitmq] seen {password}\n"), "");
     assert_same_findings(&world, &["prodmq"]);
 

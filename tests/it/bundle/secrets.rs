@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use super::{BUNDLE, files};
 use crate::canaries::{self, character_codes, in_many_forms};
-use crate::doctor::{probe, probed};
+use crate::fixtures::brokers::{doctor_probe, with_doctor_probes};
+use crate::fixtures::charts::encode_helm_record;
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::world::{PROFILE, World};
-use crate::upgrade::helm_records::packed;
 
 const KEY: &str = "-----BEGIN PRIVATE KEY-----\nCanaryKeyLine0123456789abcdef\nCanary==\n-----END PRIVATE KEY-----";
 
@@ -82,7 +82,7 @@ fn helm_record() -> Value {
         "chart": {"templates": [{"data": base64("CanaryTemplate")}]}, "hooks": [{"manifest": "CanaryHook"}],
     });
     let metadata = json!({"name": "sh.helm.release.v1.prodmq.v1", "labels": {"owner": "helm", "version": "1"}});
-    json!({"kind": "Secret", "metadata": metadata, "data": {"release": packed(&revision.to_string())}})
+    json!({"kind": "Secret", "metadata": metadata, "data": {"release": encode_helm_record(&revision.to_string())}})
 }
 
 fn plant_in_objects(world: &World) {
@@ -118,7 +118,7 @@ fn plant_in_brokers(world: &World) {
     let log: String = lines.iter().flat_map(|line| [stamp, " ", line, "\n"]).collect();
     world.write("cluster/log.prodmq-1", &log.repeat(4));
     world.write("cluster/previous.prodmq-1", &log);
-    let answer = probe("prodmq-0", true)
+    let answer = doctor_probe("prodmq-0", true)
         .replace("\"cookie\":null", &format!("\"cookie\":\"{}\"", hash(COOKIE)));
     world.write("cluster/probe.prodmq-0", &answer.replace("[]", &json!([COOKIE]).to_string()));
     world.respond("kubectl * exec --stdin prodmq-2 *", 1, "", &all_lines().join("\n"));
@@ -141,7 +141,7 @@ fn the_search_finds_each_form_of_a_canary() {
 
 #[test]
 fn contains_no_canary() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     plant_in_objects(&world);
     plant_in_brokers(&world);
     let profile = format!(

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects::{claim, pod};
 use crate::harness::world::{PROFILE, World};
-use crate::upgrade::{DEPLOYED, changed, more_memory};
 
 /// Returns the `initialQueueType` that mqctl renders the chart with.
 fn initial_queue_type(world: &World) -> Option<String> {
@@ -76,8 +76,9 @@ fn rejects_a_default_queue_type_that_the_configuration_overrides() {
 
 #[test]
 fn another_default_queue_type_needs_the_name_of_the_release() {
-    let world = changed(
-        &DEPLOYED.replace("heartbeat = 60", "heartbeat = 60\\ndefault_queue_type = quorum"),
+    let world = with_next_manifest(
+        &DEPLOYED_MANIFEST
+            .replace("heartbeat = 60", "heartbeat = 60\\ndefault_queue_type = quorum"),
     );
 
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
@@ -142,8 +143,9 @@ fn default_policy_does_not_cancel_an_existing_one() {
     for (code, policies, exit) in
         [(0, list(json!([own])), 78), (1, String::new(), 78), (0, list(json!([])), 0)]
     {
-        let world =
-            changed(&format!("{DEPLOYED}---\nkind: NetworkPolicy\nmetadata: {{name: prodmq}}\n"));
+        let world = with_next_manifest(&format!(
+            "{DEPLOYED_MANIFEST}---\nkind: NetworkPolicy\nmetadata: {{name: prodmq}}\n"
+        ));
         world.respond("kubectl * get networkpolicies *", code, &policies, "");
         let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(exit);
         assert_eq!(run.stderr.contains("would allow all clients"), exit == 78, "{run}");
@@ -208,7 +210,7 @@ fn upgrade_replaces_a_pod_whose_init_container_fails() {
     for state in
         [json!({"terminated": {"exitCode": 1}}), json!({"waiting": {"reason": "ImagePullBackOff"}})]
     {
-        let world = more_memory();
+        let world = wanting_more_memory();
         let status = json!({"initContainerStatuses": [{"name": "own", "state": state}]});
         world.object("pod.prodmq-2", &pod("prodmq-2", &status));
         let run = world.run(&["plan", "prodmq"]).assert_exit(0);
@@ -232,7 +234,7 @@ fn finds_values_that_would_be_ignored() {
 
 #[test]
 fn names_a_kind_that_the_cluster_lacks() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     let error = "Error: no matches for kind \"PodMonitor\" in version \"v1\"\nensure CRDs are installed first";
     world.respond("helm upgrade *--dry-run*", 1, "", error);
     let run = world.run(&["plan", "prodmq"]).assert_exit(65);

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::charts::{external_release, use_external_chart};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
@@ -11,7 +11,7 @@ const CHECK: [&str; 3] = ["check", "--offline", "prodmq"];
 /// `unread` lists the JSON pointers of the values that the chart ignores.
 fn bitnami(values: &str, unread: &str) -> World {
     let world = World::with_secrets();
-    speak(&world, "bitnami", &format!(", {values}"));
+    use_external_chart(&world, "bitnami", &format!(", {values}"));
     world.write("unread-values", unread);
     world
 }
@@ -30,7 +30,7 @@ fn every_command_warns_about_a_dead_value() {
                            this chart; did you mean `extraConfiguration`?";
 
     let world = bitnami("extraConfigurations: heartbeat = 30", "/extraConfigurations");
-    world.chart("release", &release("16.0.16"));
+    world.chart("release", &external_release("16.0.16"));
     for command in [
         &CHECK[..],
         &["check", "prodmq"],
@@ -138,7 +138,7 @@ fn only_a_rejected_trial_proves_that_the_chart_reads_a_value() {
 #[test]
 fn no_field_replaces_the_switch_that_permits_other_images() {
     let world = World::with_secrets();
-    speak(&world, "stable", ", global: {security: {allowInsecureImages: true}}");
+    use_external_chart(&world, "stable", ", global: {security: {allowInsecureImages: true}}");
     world.write("unread-values", "/global/security");
 
     let run = world.run(&CHECK).assert_exit(0);

@@ -3,50 +3,18 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::assertions::recovery_summary;
+use crate::fixtures::charts::{
+    external_chart_profile, external_release, stable_with_parallel_pods, use_external_chart,
+};
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::deadlock_on_chart;
 use crate::harness::abbreviations::abbreviate;
-use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::recover::{AUTO, deadlock, khepri, stateful_set, story};
-
-pub const CHARTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/charts");
-
-/// Returns a profile for a chart whose object names match the fake cluster's.
-fn profile(chart: &str, more: &str) -> String {
-    format!(
-        "format: 1\nnamespace: rabbitmq\nchart: {{ref: ../charts/{chart}-like}}\n\
-         image: {{repository: rabbitmq, tag: 4.3.8-management}}\nvalues: {{fullnameOverride: prodmq{more}}}\n"
-    )
-}
-
-pub fn speak(world: &World, chart: &str, more: &str) {
-    std::os::unix::fs::symlink(CHARTS, world.path("work/charts")).unwrap();
-    world.profile("prodmq", &profile(chart, more));
-}
-
-/// Returns the Helm record of such a chart.
-pub fn release(version: &str) -> Value {
-    let mut release = objects::release("deployed", "1");
-    release["chart"] = format!("rabbitmq-{version}").into();
-    release
-}
 
 const ORDERED: &str = ", podManagementPolicy: OrderedReady";
-
-fn headless() -> Value {
-    json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": {"clusterIP": "None"}})
-}
-
-/// Ordered pods deadlocked on this chart. `stable` only publishes DNS names for ready pods.
-pub fn locked(chart: &str, more: &str) -> World {
-    let world = deadlock();
-    speak(&world, chart, more);
-    if chart == "stable" {
-        world.object("service.prodmq-headless", &headless());
-    }
-    PODS.iter().for_each(|pod| khepri(&world, pod));
-    world
-}
 
 fn without_files(run: &Transcript) -> String {
     run.to_string()
@@ -59,7 +27,7 @@ fn without_files(run: &Transcript) -> String {
 /// Returns the values that an install passes to Helm.
 fn values_of(chart: &str) -> String {
     let world = World::new();
-    speak(&world, chart, "");
+    use_external_chart(&world, chart, "");
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let call =
         run.calls.iter().find(|call| call.args.iter().any(|arg| arg == "--install")).unwrap();
@@ -80,7 +48,7 @@ fn passes_values_under_the_keys_of_each_chart() {
 #[test]
 fn finds_objects_by_the_label_of_stable() {
     let world = World::new();
-    speak(&world, "stable", "");
+    use_external_chart(&world, "stable", "");
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let looks = run.calls.iter().filter(|call| call.fits("* get statefulsets --selector *"));
     let labels: Vec<&String> = looks
@@ -101,7 +69,7 @@ fn finds_objects_by_the_label_of_stable() {
 #[test]
 fn shows_how_a_profile_maps_to_another_chart() {
     let world = World::new();
-    speak(&world, "bitnami", "");
+    use_external_chart(&world, "bitnami", "");
     world.respond("helm template *", 1, "", "Error: not here");
     let run = world.run(&["inspect", "prodmq"]).assert_exit(65);
     assert_snapshot!(abbreviate(&without_files(&run)), @r#"
@@ -191,8 +159,8 @@ fn shows_how_a_profile_maps_to_another_chart() {
 #[test]
 fn skips_an_upgrade_without_changes() {
     let world = World::installed();
-    speak(&world, "bitnami", "");
-    world.object("release", &release("16.0.16"));
+    use_external_chart(&world, "bitnami", "");
+    world.object("release", &external_release("16.0.16"));
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
     run.assert_unchanged();
     assert!(run.stdout.contains("nothing to change (revision 1, 3 brokers ready)"), "{run}");
@@ -200,8 +168,8 @@ fn skips_an_upgrade_without_changes() {
 
 #[test]
 fn resolves_a_deadlock_of_stable_and_restores_its_policy() {
-    let world = locked("stable", ORDERED);
-    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
+    let world = deadlock_on_chart("stable", ORDERED);
+    assert_snapshot!(abbreviate(&recovery_summary(&world.run(&RECOVER_AUTO).assert_exit(0))), @r#"
     prodmq is back up.
     Recovery strategies
       1   start all brokers together   loses nothing   about 30 s   recommended
@@ -238,31 +206,20 @@ fn resolves_a_deadlock_of_stable_and_restores_its_policy() {
 #[test]
 fn a_recovery_ends_with_the_original_policy_even_if_it_is_interrupted() {
     for values in ["", ORDERED] {
-        let world = locked("bitnami", values);
-        world.run_killed("kill/after", "kubectl * apply * --field-manager helm *", &AUTO);
-        let run = world.run(&AUTO).assert_exit(0);
+        let world = deadlock_on_chart("bitnami", values);
+        world.run_killed("kill/after", "kubectl * apply * --field-manager helm *", &RECOVER_AUTO);
+        let run = world.run(&RECOVER_AUTO).assert_exit(0);
 
         let read = |file| std::fs::read_to_string(world.path(file)).unwrap();
         assert!(read("cluster/statefulset.prodmq").contains("OrderedReady"), "{run}");
-        assert_eq!(read("work/profiles/prodmq.yaml"), profile("bitnami", values));
+        assert_eq!(read("work/profiles/prodmq.yaml"), external_chart_profile("bitnami", values));
     }
-}
-
-/// A StatefulSet that starts its pods in parallel.
-pub fn drifted(more: &str) -> World {
-    let world = World::installed();
-    speak(&world, "stable", more);
-    world.object("release", &release("6.18.2"));
-    let mut set = stateful_set("Parallel", false);
-    set["status"]["readyReplicas"] = 3.into();
-    world.object("statefulset.prodmq", &set);
-    world
 }
 
 #[test]
 fn applies_ordered_startup_to_an_existing_release() {
-    let world = drifted(ORDERED);
-    let manifest = |policy| stateful_set(policy, false).to_string();
+    let world = stable_with_parallel_pods(ORDERED);
+    let manifest = |policy| stateful_set_with_policy(policy, false).to_string();
     world.write("cluster/manifest", &manifest("Parallel"));
     world.write("cluster/next", &json!({"manifest": manifest("OrderedReady")}).to_string());
 
@@ -277,11 +234,13 @@ fn applies_ordered_startup_to_an_existing_release() {
 #[test]
 fn reports_a_policy_that_has_not_been_applied() {
     let drift = "the StatefulSet is Parallel, but the profile requires OrderedReady";
-    let status = |more: &str| drifted(more).run(&["status", "prodmq"]).stdout;
+    let status = |more: &str| stable_with_parallel_pods(more).run(&["status", "prodmq"]).stdout;
     assert!(status(ORDERED).contains(drift), "{}", status(ORDERED));
     assert!(!status(", podManagementPolicy: Parallel").contains("OrderedReady"));
-    let listed =
-        |more: &str| drifted(more).run(&["status", "prodmq", "-o", "json"]).json()["drift"].clone();
+    let listed = |more: &str| {
+        stable_with_parallel_pods(more).run(&["status", "prodmq", "-o", "json"]).json()["drift"]
+            .clone()
+    };
     let policy = |listed: &Value| {
         listed.as_array().unwrap().iter().find(|one| one["kind"] == "podManagementPolicy").cloned()
     };
@@ -294,7 +253,7 @@ fn reports_a_policy_that_has_not_been_applied() {
 /// The last revision says `OrderedReady`, but the StatefulSet is `Parallel`.
 #[test]
 fn updates_the_pod_management_policy_in_the_helm_record() {
-    let world = drifted(", podManagementPolicy: Parallel");
+    let world = stable_with_parallel_pods(", podManagementPolicy: Parallel");
     let manifest = |policy: &str| {
         format!(
             "---\nkind: StatefulSet\nmetadata:\n  name: prodmq\nspec:\n  podManagementPolicy: {policy}\n  replicas: 3\n"
@@ -309,8 +268,8 @@ fn updates_the_pod_management_policy_in_the_helm_record() {
 #[test]
 fn a_chart_with_a_longer_name_is_another_chart() {
     let world = World::installed();
-    speak(&world, "stable", "");
-    world.object("release", &release("ha-1.47.1"));
+    use_external_chart(&world, "stable", "");
+    world.object("release", &external_release("ha-1.47.1"));
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     run.assert_unchanged();
     assert!(run.stderr.contains("already exists with chart `rabbitmq-ha-1.47.1`"), "{run}");

@@ -4,16 +4,19 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::assertions::recovery_summary;
+use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{ordered_deadlock, switch_to_khepri};
+use crate::fixtures::releases::DEPLOYED_MANIFEST;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::recover::{AUTO, deadlock, khepri, stateful_set, story};
-use crate::upgrade::DEPLOYED;
 
 fn plan(chart: &str, tag: &str, more: &str) -> Transcript {
     let world = World::new();
-    speak(&world, chart, more);
+    use_external_chart(&world, chart, more);
     let file = world.path("work/profiles/prodmq.yaml");
     let text = std::fs::read_to_string(&file).unwrap().replace("4.3.8-management", tag);
     std::fs::write(file, text).unwrap();
@@ -80,7 +83,7 @@ fn does_not_correct_values_of_the_profile() {
 #[test]
 fn inspect_names_corrected_chart_defaults() {
     let world = World::new();
-    speak(&world, "groundhog2k", "");
+    use_external_chart(&world, "groundhog2k", "");
     let run = world.run(&["inspect", "prodmq", "-v"]).assert_exit(0);
     let told = run.stdout.lines().skip_while(|line| !line.starts_with("image.registry"));
     let told: Vec<&str> = told.take_while(|line| !line.starts_with("Objects")).collect();
@@ -118,9 +121,9 @@ fn inspect_names_corrected_chart_defaults() {
 /// Installed the way plain Helm would, with a chart from this family and ordered pods.
 fn in_order(chart: &str) -> World {
     let world = World::installed();
-    speak(&world, chart, "");
-    world.object("release", &release("1.0.0"));
-    let mut set = stateful_set("OrderedReady", false);
+    use_external_chart(&world, chart, "");
+    world.object("release", &external_release("1.0.0"));
+    let mut set = stateful_set_with_policy("OrderedReady", false);
     set["status"]["readyReplicas"] = 3.into();
     world.object("statefulset.prodmq", &set);
     world
@@ -160,7 +163,8 @@ fn an_unpaced_rollout_depends_on_the_hook_of_the_chart() {
         let world = in_order(chart);
         let claim = if chart == "groundhog2k" { "name: rabbitmq-volume" } else { "name: data" };
         let strategy = "  updateStrategy: {rollingUpdate: {partition: 0}}\n  replicas:";
-        let deployed = DEPLOYED.replace("name: data", claim).replace("  replicas:", strategy);
+        let deployed =
+            DEPLOYED_MANIFEST.replace("name: data", claim).replace("  replicas:", strategy);
         world.use_stateful_set_of(&deployed);
         world.write("cluster/manifest", &deployed);
         world.object("next", &json!({"manifest": deployed.replace("512Mi", "1Gi")}));
@@ -180,8 +184,8 @@ fn rejects_a_force_boot_by_chart_that_cannot_work() {
              and kills the pod if it fails",
         ),
     ] {
-        let world = deadlock();
-        speak(&world, chart, "");
+        let world = ordered_deadlock();
+        use_external_chart(&world, chart, "");
         let args = [
             "force-boot",
             "prodmq",
@@ -220,17 +224,17 @@ fn rejects_a_cookie_rotation_that_reaches_no_broker() {
 /// This chart uses its own names for the claims and the headless Service.
 #[test]
 fn resolves_a_deadlock_of_groundhog2k() {
-    let world = deadlock();
-    speak(&world, "groundhog2k", "");
+    let world = ordered_deadlock();
+    use_external_chart(&world, "groundhog2k", "");
     for pod in PODS {
         let claim = format!("rabbitmq-volume-{pod}");
         world.remove(&format!("cluster/persistentvolumeclaim.data-{pod}"));
         world.object(&format!("persistentvolumeclaim.{claim}"), &objects::claim(&claim));
-        khepri(&world, pod);
+        switch_to_khepri(&world, pod);
     }
     let headless = json!({"kind": "Service", "metadata": {"name": "prodmq-internal"}, "spec": {"clusterIP": "None"}});
     world.object("service.prodmq-internal", &headless);
-    let run = world.run(&AUTO).assert_exit(0);
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
     let read: Vec<&str> = run
         .calls
         .iter()
@@ -238,7 +242,7 @@ fn resolves_a_deadlock_of_groundhog2k() {
         .filter(|text| text.contains("claimName"))
         .collect();
     assert!(read.iter().any(|pods| pods.contains("rabbitmq-volume-prodmq-1")), "{run}");
-    let story = story(&run);
+    let story = recovery_summary(&run);
     assert!(story.contains("kubectl TARGET patch service prodmq-internal"), "{story}");
     assert!(story.contains("(StatefulSet: \"Parallel\", 3 replicas"), "{story}");
     assert!(!run.stdout.contains("Add this to"), "{run}");

@@ -3,67 +3,20 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::charts::{
+    RABBITMQ_CLUSTER, operator_release, rabbitmq_cluster, without_operator,
+};
+use crate::fixtures::migrations::ready_to_migrate;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{PROFILE, World};
-use crate::migrate::leaving;
 
-const CLUSTER: &str = "rabbitmqclusters.rabbitmq.com.prodmq";
 const CLAIM: &str = "persistence-prodmq-server-1";
 
-/// Returns an empty cluster without the RabbitmqCluster CRD.
-pub fn without_operator() -> World {
-    let world = World::new();
-    world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
-    let stderr = "error: the server doesn't have a resource type \"rabbitmqclusters\"";
-    world.respond("kubectl * get *rabbitmqclusters*", 1, "", stderr);
-    world
-}
-
-/// Returns a healthy release whose objects follow the operator's naming.
-pub fn running() -> World {
-    let world = World::with_secrets();
-    world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
-    let digest = world.digest();
-    let names = [
-        ("data-prodmq", "persistence-prodmq"),
-        ("prodmq-0", "prodmq-server-0"),
-        ("prodmq-1", "prodmq-server-1"),
-        ("prodmq-2", "prodmq-server-2"),
-        ("prodmq-headless", "prodmq-nodes"),
-        ("statefulset.prodmq", "statefulset.prodmq-server"),
-        ("mqctl-rabbitmq-", "mqctl-rabbitmqcluster-"),
-        ("REVISION", "1"),
-    ];
-    let rename = |text: String| names.iter().fold(text, |text, (old, new)| text.replace(old, new));
-    for (file, bytes) in world.files_below("chart") {
-        world.remove(&file);
-        world.write(
-            &rename(file.replace("chart/", "cluster/")),
-            &rename(String::from_utf8(bytes).unwrap()),
-        );
-    }
-    let mut set = objects::stateful_set(3, &digest);
-    (set["metadata"]["name"], set["spec"]["podManagementPolicy"]) =
-        ("prodmq-server".into(), "Parallel".into());
-    world.object("statefulset.prodmq-server", &set);
-    let mut secret = objects::secret(COOKIE, PASSWORD);
-    secret["data"]["default_user.conf"] = "".into();
-    world.object("secret.prodmq-mqctl-credentials", &secret);
-    world.object("namespace.rabbitmq", &objects::named("Namespace", "rabbitmq"));
-    world.object(CLUSTER, &cluster(&world));
-    world
-}
-
-fn cluster(world: &World) -> Value {
-    let set = json!({"metadata": {"annotations": {"mqctl/values": world.digest()}}});
-    json!({"kind": "RabbitmqCluster", "metadata": {"name": "prodmq"}, "spec": {"replicas": 3, "override": {"statefulSet": set}}})
-}
-
 fn changed(change: impl Fn(&mut Value)) -> World {
-    let world = running();
-    let mut cluster = cluster(&world);
+    let world = operator_release();
+    let mut cluster = rabbitmq_cluster(&world);
     change(&mut cluster);
-    world.object(CLUSTER, &cluster);
+    world.object(RABBITMQ_CLUSTER, &cluster);
     world
 }
 
@@ -74,7 +27,7 @@ fn paused() -> World {
 }
 
 fn with_owned_claim() -> World {
-    let (world, mut claim) = (running(), objects::claim(CLAIM));
+    let (world, mut claim) = (operator_release(), objects::claim(CLAIM));
     claim["metadata"]["ownerReferences"] = json!([{"kind": "RabbitmqCluster", "name": "prodmq"}]);
     world.object(&format!("persistentvolumeclaim.{CLAIM}"), &claim);
     world
@@ -116,12 +69,12 @@ fn prints_the_command_that_installs_the_operator() {
 
 #[test]
 fn keeps_the_operator_paused_while_brokers_are_stopped() {
-    assert_snapshot!(steps(&running(), &["stop"]), @"Record the stop; Announce the shutdown; Pause the operator; Stop prodmq-server-2; Stop prodmq-server-1; Stop prodmq-server-0");
+    assert_snapshot!(steps(&operator_release(), &["stop"]), @"Record the stop; Announce the shutdown; Pause the operator; Stop prodmq-server-2; Stop prodmq-server-1; Stop prodmq-server-0");
 }
 
 #[test]
 fn resumes_the_operator_after_a_full_shutdown() {
-    assert_snapshot!(steps(&running(), &["credentials", "rotate", "--cookie"]), @"Mark the old Erlang cookie as retired; Write Secret prodmq-mqctl-credentials; Announce the shutdown; Pause the operator; Stop prodmq-server-2; Stop prodmq-server-1; Stop prodmq-server-0; Update prodmq.secrets.yaml; Write Secret prodmq-mqctl-credentials; Start 3 brokers; Test the login; Resume the operator");
+    assert_snapshot!(steps(&operator_release(), &["credentials", "rotate", "--cookie"]), @"Mark the old Erlang cookie as retired; Write Secret prodmq-mqctl-credentials; Announce the shutdown; Pause the operator; Stop prodmq-server-2; Stop prodmq-server-1; Stop prodmq-server-0; Update prodmq.secrets.yaml; Write Secret prodmq-mqctl-credentials; Start 3 brokers; Test the login; Resume the operator");
 }
 
 #[test]
@@ -282,7 +235,7 @@ fn names_upgrade_for_a_cluster_with_zero_replicas() {
 
 #[test]
 fn names_the_line_that_the_profile_has_lost() {
-    let world = running();
+    let world = operator_release();
     world.profile("prodmq", PROFILE);
     assert_snapshot!(world.run(&["status", "prodmq"]).output(), @"
     $ mqctl status prodmq   [exit 4]
@@ -327,15 +280,15 @@ fn init_writes_a_profile_for_the_operator() {
 
 #[test]
 fn migrate_refuses_a_name_whose_service_would_select_the_old_pods() {
-    let run =
-        leaving().run(&["migrate", "prodmq", "--chart", "operator", "--as", "rabbitmq", "--yes"]);
+    let run = ready_to_migrate()
+        .run(&["migrate", "prodmq", "--chart", "operator", "--as", "rabbitmq", "--yes"]);
     run.assert_unchanged();
     assert!(run.assert_exit(64).stderr.contains("would also send clients to the pods of `prodmq`"));
 }
 
 #[test]
 fn migrate_needs_the_operator() {
-    let world = leaving();
+    let world = ready_to_migrate();
     let stderr = "error: the server doesn't have a resource type \"rabbitmqclusters\"";
     world.respond("kubectl * get *rabbitmqclusters*", 1, "", stderr);
 
@@ -346,7 +299,7 @@ fn migrate_needs_the_operator() {
 
 #[test]
 fn names_the_chart_that_an_export_needs() {
-    let run = running().run(&["export", "prodmq", "flux", "--offline"]).assert_exit(64);
+    let run = operator_release().run(&["export", "prodmq", "flux", "--offline"]).assert_exit(64);
     assert!(run.stderr.contains("mqctl chart export charts/rabbitmq --operator"), "{run}");
 }
 
@@ -356,7 +309,7 @@ fn doctor_says_why_the_stateful_set_does_not_follow() {
         "Cluster Scale down not supported; tried to scale cluster from 3 nodes to 1 nodes";
     let refusal = json!({"conditions": [{"type": "ReconcileSuccess", "status": "False", "message": message}]});
     let worlds = [
-        running(),
+        operator_release(),
         paused(),
         changed(|cluster| cluster["status"] = refusal.clone()),
         changed(|cluster| cluster["spec"]["replicas"] = 5.into()),
@@ -374,7 +327,7 @@ fn doctor_says_why_the_stateful_set_does_not_follow() {
 
 #[test]
 fn upgrade_offers_to_adopt_a_cluster_without_a_release() {
-    let world = running();
+    let world = operator_release();
     world.remove("cluster/release");
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     run.assert_unchanged();

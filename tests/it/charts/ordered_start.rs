@@ -2,22 +2,25 @@
 
 use serde_json::{Value, json};
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::brokers::with_pod_prefix;
+use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::cluster::stateful_set_with_policy;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::recover::evidence::logged;
-use crate::recover::stateful_set;
 
 /// No pod is ready, and only the first exists.
 fn stalled(evidence: &Value) -> World {
     let world = World::installed();
-    speak(&world, "bitnami", "");
-    world.object("release", &release("16.0.16"));
-    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
+    use_external_chart(&world, "bitnami", "");
+    world.object("release", &external_release("16.0.16"));
+    world.object("statefulset.prodmq", &stateful_set_with_policy("OrderedReady", false));
 
     PODS[1..].iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
-    world.write("cluster/log.prodmq-0", &logged("prodmq-0", "starting Ra system: coordination"));
+    world.write(
+        "cluster/log.prodmq-0",
+        &with_pod_prefix("prodmq-0", "starting Ra system: coordination"),
+    );
     world.answer("*mqctl_cluster:evidence*", evidence);
     world
 }

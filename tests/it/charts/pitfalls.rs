@@ -2,15 +2,18 @@
 //! `tests/charts/TRAPS.md`, which lists each pitfall with its tests.
 
 use serde_json::{Value, json};
+use stand_in::Call;
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::assertions::forecast_section;
+use crate::fixtures::charts::{
+    before_external_install, external_release, rendered_manifest, rendered_revision,
+    use_external_chart,
+};
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::plain_helm::{self, FILE, text};
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
-use crate::harness::plain_helm::{self, FILE, text};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::plan::lint::{manifest, rendered, section, wished};
-use crate::recover::stateful_set;
-use stand_in::Call;
 
 /// The families with a version and a pod management policy.
 const FAMILIES: [(&str, &str, &str); 4] = [
@@ -24,9 +27,9 @@ const FAMILIES: [(&str, &str, &str); 4] = [
 fn fresh(family: &str) -> World {
     let world = World::with_secrets();
     let (_, version, policy) = FAMILIES.into_iter().find(|(word, ..)| *word == family).unwrap();
-    speak(&world, family, "");
-    world.chart("release", &release(version));
-    let mut set = stateful_set(policy, false);
+    use_external_chart(&world, family, "");
+    world.chart("release", &external_release(version));
+    let mut set = stateful_set_with_policy(policy, false);
     set["status"]["readyReplicas"] = 3.into();
     world.chart("statefulset.prodmq", &set);
     world
@@ -58,8 +61,8 @@ fn saying(world: &World, more: &str) {
 #[test]
 fn rejects_pods_with_secrets_from_elsewhere() {
     for family in ["stable", "bitnami"] {
-        let world = wished(family);
-        let other = manifest(family).replace("prodmq-mqctl-credentials", "prodmq");
+        let world = before_external_install(family);
+        let other = rendered_manifest(family).replace("prodmq-mqctl-credentials", "prodmq");
         world.object("next", &json!({"manifest": other}));
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
         run.assert_unchanged();
@@ -68,7 +71,7 @@ fn rejects_pods_with_secrets_from_elsewhere() {
              changed\nhint: set the chart's value for an existing Secret to \
              `prodmq-mqctl-credentials`\nsee: mqctl explain CRED-MISMATCH\n";
         assert_eq!(run.stderr, said, "{family}");
-        world.object("next", &rendered(family));
+        world.object("next", &rendered_revision(family));
         world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     }
 }
@@ -288,7 +291,7 @@ fn rejects_one_volume_claim_for_all_pods() {
         ("groundhog2k", "storage: {persistentVolumeClaimName: mine}"),
     ] {
         let world = World::new();
-        speak(&world, family, &format!(", {key}"));
+        use_external_chart(&world, family, &format!(", {key}"));
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
         assert!(
             run.calls.is_empty() && run.stderr.contains("each broker needs its own volume"),
@@ -344,13 +347,16 @@ fn rejects_unsupported_rabbitmq_upgrades_on_each_chart() {
 #[test]
 fn rejects_an_upgrade_that_does_not_replace_pods() {
     let world = installed("bitnami");
-    let told = manifest("bitnami").replace("OrderedReady", "Parallel");
+    let told = rendered_manifest("bitnami").replace("OrderedReady", "Parallel");
     let set = told.replace("{type: RollingUpdate}", "{type: OnDelete}");
     world.use_stateful_set_of(&set);
     world.write("cluster/manifest", &set);
     world.object("next", &json!({"manifest": set}));
     let run = world.run(&["plan", "prodmq", "-v"]).assert_exit(0);
-    assert!(section(&run).contains("CONF-NOT-ROLLED  the update strategy is OnDelete"), "{run}");
+    assert!(
+        forecast_section(&run).contains("CONF-NOT-ROLLED  the update strategy is OnDelete"),
+        "{run}"
+    );
     world.object(
         "next",
         &json!({"manifest": set.replace("initialDelaySeconds: 120", "initialDelaySeconds: 600")}),

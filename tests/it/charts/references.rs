@@ -3,10 +3,10 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::release;
+use crate::fixtures::charts::external_release;
+use crate::fixtures::terminal::Dialog;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::init::questions::Talk;
 
 /// Returns a profile whose object names match the fake cluster's.
 fn profile(chart: &str) -> String {
@@ -138,7 +138,7 @@ fn reads_a_packed_chart_through_helm() {
 #[test]
 fn commands_that_need_only_names_do_not_read_the_chart() {
     let world = with("ref: bitnami/rabbitmq, version: 16.0.16", World::installed());
-    world.object("release", &release("16.0.16"));
+    world.object("release", &external_release("16.0.16"));
     let run = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(shows(&run).is_empty() && run.stdout.contains("bitnami rabbitmq-16.0.16"), "{run}");
     let run = world.run(&["delete", "prodmq", "--dry-run"]).assert_exit(0);
@@ -311,7 +311,7 @@ fn asks_for_an_unclear_chart_family_at_a_terminal() {
     let ask = |keys: &str| {
         let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
         has(&world, "16.0.16", OTHER);
-        let mut talk = Talk::begin(&world, &["plan", "prodmq"]);
+        let mut talk = Dialog::begin(&world, &["plan", "prodmq"]);
         talk.answer("Which family does the chart belong to", keys);
         talk.end()
     };

@@ -4,13 +4,14 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::speak;
+use crate::fixtures::charts::use_external_chart;
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::outages::ordered_deadlock;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::recover::{deadlock, stateful_set};
 
 fn set(change: impl Fn(&mut Value)) -> Value {
-    let mut set = stateful_set("OrderedReady", false);
+    let mut set = stateful_set_with_policy("OrderedReady", false);
     set["spec"]["serviceName"] = "prodmq-headless".into();
     set["spec"]["volumeClaimTemplates"] =
         json!([{"metadata": {"name": "logs"}}, {"metadata": {"name": "data"}}]);
@@ -20,8 +21,8 @@ fn set(change: impl Fn(&mut Value)) -> Value {
 
 /// A deadlocked cluster whose volume names aren't what the profile expects.
 fn deadlocked(change: impl Fn(&mut Value)) -> World {
-    let world = deadlock();
-    speak(&world, "stable", "");
+    let world = ordered_deadlock();
+    use_external_chart(&world, "stable", "");
     world.object("statefulset.prodmq", &set(change));
     world
 }
@@ -84,7 +85,7 @@ fn rejects_a_wrong_release_label() {
 
 #[test]
 fn rejects_a_statefulset_of_another_chart_family() {
-    let world = deadlock();
+    let world = ordered_deadlock();
     world.object("statefulset.prodmq", &set(named_otherwise));
     assert_snapshot!(world.run(&["recover", "prodmq"]).assert_exit(65).stderr, @"
     error: profiles/prodmq.yaml: this chart's claimTemplate is `data`, but StatefulSet `prodmq` uses logs or mq-data; nothing was changed
@@ -95,7 +96,7 @@ fn rejects_a_statefulset_of_another_chart_family() {
 #[test]
 fn checks_the_rendered_chart_before_the_first_install() {
     let world = World::with_secrets();
-    speak(&world, "stable", "");
+    use_external_chart(&world, "stable", "");
     let render = |change: fn(&mut Value)| {
         let mut set = set(change);
         set["metadata"]["namespace"] = "rabbitmq".into();
@@ -115,7 +116,7 @@ fn checks_the_rendered_chart_before_the_first_install() {
 #[test]
 fn leaves_a_bundled_database_unchanged() {
     let world = World::installed();
-    let mut database = stateful_set("OrderedReady", false);
+    let mut database = stateful_set_with_policy("OrderedReady", false);
     database["metadata"]["name"] = "prodmq-db".into();
     database["spec"]["replicas"] = 1.into();
     world.object("statefulset.prodmq-db", &database);

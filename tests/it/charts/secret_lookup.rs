@@ -3,17 +3,16 @@
 
 use insta::assert_snapshot;
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::charts::{external_release, rendered_revision, use_external_chart};
 use crate::harness::world::World;
-use crate::plan::lint::rendered;
 
 const ERROR: &str = "Error: UPGRADE FAILED: execution error at (rabbitmq/templates/secrets.yaml:18:20): \nPASSWORDS ERROR: You must provide your current passwords when upgrading the release.\n    'auth.password' must not be empty, please add '--set auth.password=$RABBITMQ_PASSWORD' to the command.";
 
 /// A chart that finds no Secret in a dry run without cluster access.
 fn looks_up() -> World {
     let world = World::installed();
-    speak(&world, "bitnami", "");
-    world.object("release", &release("16.0.16"));
+    use_external_chart(&world, "bitnami", "");
+    world.object("release", &external_release("16.0.16"));
     world.respond("helm upgrade * --dry-run --output json *", 1, "", ERROR);
     world
 }
@@ -65,7 +64,7 @@ fn rejects_helm_versions_without_server_dry_run() {
 #[test]
 fn uses_server_dry_run_for_each_rendering() {
     let world = looks_up();
-    world.object("next", &rendered("bitnami"));
+    world.object("next", &rendered_revision("bitnami"));
     let run = world.run(&["upgrade", "prodmq", "--dry-run"]);
     assert!(
         run.calls

@@ -5,9 +5,10 @@ use std::os::unix::fs::symlink;
 use clap::ValueEnum as _;
 use insta::assert_snapshot;
 
+use crate::fixtures::releases::unmanaged_release;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::{discovery, program};
+use crate::program;
 
 #[test]
 fn prints_a_script_for_each_shell() {
@@ -57,9 +58,9 @@ fn bash_completes_commands_flags_and_values() {
 
 #[test]
 fn offers_a_release_without_a_profile_only_where_it_works() {
-    assert_eq!(offered_in(&discovery::running(), "mqctl status p", 2), "prodmq");
-    assert_eq!(offered_in(&discovery::running(), "mqctl upgrade p", 2), "");
-    assert_eq!(offered_in(&discovery::running(), "mqctl status -n r", 3), "rabbitmq");
+    assert_eq!(offered_in(&unmanaged_release(), "mqctl status p", 2), "prodmq");
+    assert_eq!(offered_in(&unmanaged_release(), "mqctl upgrade p", 2), "");
+    assert_eq!(offered_in(&unmanaged_release(), "mqctl status -n r", 3), "rabbitmq");
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::terminal::Dialog;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::init::questions::Talk;
 
 /// Changes the clipboard, deletes a line, moves up and overwrites it. The last character is a
 /// control character in other encodings.
@@ -39,7 +39,7 @@ fn evil() -> World {
 /// Returns the raw terminal output.
 #[track_caller]
 fn at_terminal(world: &World, args: &[&str]) -> String {
-    let (heard, _) = Talk::begin(world, args).end();
+    let (heard, _) = Dialog::begin(world, args).end();
     // rexpect reads each byte as a character.
     let bytes: Vec<u8> = heard.chars().filter_map(|c| u8::try_from(c).ok()).collect();
     let heard = String::from_utf8(bytes).unwrap();

@@ -5,14 +5,16 @@ use insta::assert_snapshot;
 use mqctl::app::Cli;
 use mqctl::error::code::ErrorCode;
 
-use crate::errors::cluster_failures;
-use crate::errors::invalid_input;
+use crate::fixtures::charts::{with_removed_api, without_operator};
+use crate::fixtures::cluster::with_terminating_namespace;
+use crate::fixtures::commands::MIGRATE;
+use crate::fixtures::migrations::migration_waiting_for_publishers;
+use crate::fixtures::releases::{
+    DEPLOYED_MANIFEST, after_a_delete, wanting_more_memory, with_next_manifest,
+};
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::migrate;
-use crate::upgrade;
-use crate::upgrade::helm_records;
 
 const INSTALL: [&str; 5] = ["install", "prodmq", "--yes", "--timeout", "1s"];
 
@@ -251,8 +253,8 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         ErrorCode::VersionStep => changed("image: {tag: 4.0.5-management}"),
         ErrorCode::Immutable => {
             return Some(
-                upgrade::changed(
-                    &upgrade::DEPLOYED.replace(
+                with_next_manifest(
+                    &DEPLOYED_MANIFEST.replace(
                         "{name: data}, spec: {",
                         "{name: data}, spec: {volumeMode: Block, ",
                     ),
@@ -260,7 +262,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
                 .run(&INSTALL),
             );
         }
-        ErrorCode::NotWhole => return Some(with_a_missing_member(&upgrade::more_memory())),
+        ErrorCode::NotWhole => return Some(with_a_missing_member(&wanting_more_memory())),
         ErrorCode::Unfinished => {
             let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
             let unfinished =
@@ -274,7 +276,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         ErrorCode::Recovery => installed.record_recovery("newest-first"),
         ErrorCode::Journal => installed.record("operation", &"unheard-of".into()),
         ErrorCode::ScaledToZero => drop(installed.run(&["stop", "prodmq", "--yes"]).assert_exit(0)),
-        ErrorCode::Migration => return Some(migrate::with_a_client().run(&migrate::MOVE)),
+        ErrorCode::Migration => return Some(migration_waiting_for_publishers().run(&MIGRATE)),
         ErrorCode::Certificate => changed("tls: {secret: missing}"),
         ErrorCode::Username => changed("credentials: {username: other}"),
         ErrorCode::Context => changed("context: prod-eu1"),
@@ -283,15 +285,15 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             return Some(fresh.run(&INSTALL));
         }
         ErrorCode::MissingObject => {
-            let next = upgrade::DEPLOYED
+            let next = DEPLOYED_MANIFEST
                 .replace("terminationGracePeriodSeconds: 600", "priorityClassName: missing");
-            return Some(upgrade::changed(&next).run(&INSTALL));
+            return Some(with_next_manifest(&next).run(&INSTALL));
         }
         ErrorCode::Volumes => {
-            return Some(invalid_input::after_a_delete("16Gi", "standard").run(&INSTALL));
+            return Some(after_a_delete("16Gi", "standard").run(&INSTALL));
         }
         ErrorCode::Namespace => {
-            return Some(cluster_failures::with_an_ending_namespace(&installed).run(&INSTALL));
+            return Some(with_terminating_namespace(&installed).run(&INSTALL));
         }
         ErrorCode::Admission => {
             fresh.respond(
@@ -332,9 +334,9 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             return Some(fresh.run(&INSTALL));
         }
         ErrorCode::Operator => {
-            return Some(crate::charts::operator::without_operator().run(&INSTALL));
+            return Some(without_operator().run(&INSTALL));
         }
-        ErrorCode::RecordApi => return Some(helm_records::broken("deployed").run(&INSTALL)),
+        ErrorCode::RecordApi => return Some(with_removed_api("deployed").run(&INSTALL)),
         ErrorCode::NotReady => return Some(with_last_pod(&fresh, &objects::running(false))),
         ErrorCode::Img => return Some(with_last_pod(&fresh, &objects::without_image())),
         ErrorCode::Unschedulable => return Some(with_last_pod(&fresh, &objects::unscheduled())),

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
+use crate::fixtures::queues::counted_queue;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::lifecycle::restart::counted;
 
 /// The MQTT client ID becomes part of the queue name.
 const FORGED: &str =
@@ -40,7 +40,7 @@ fn status_keeps_the_name_of_a_queue_on_its_line() {
 #[test]
 fn a_plan_keeps_the_name_of_a_queue_on_its_line() {
     let world = World::installed();
-    let queue = counted(FORGED, "classic", Some(1));
+    let queue = counted_queue(FORGED, "classic", Some(1));
     world.write("cluster/inventory.prodmq", &format!("{}\n", json!({"queues": [queue]})));
     world.object("definitions.json", &json!({"vhosts": [{"name": "/"}]}));
 

@@ -6,35 +6,21 @@ use mqctl::app::Cli;
 use mqctl::profile::draft::InitField;
 use strum::VariantArray as _;
 
+use crate::fixtures::commands::{command_paths, help_page};
 use crate::harness::world::World;
-
-/// Returns all commands with a help page, including the program itself.
-pub fn pages(command: &Command, path: &[String]) -> Vec<Vec<String>> {
-    let inner = command
-        .get_subcommands()
-        .flat_map(|sub| pages(sub, &[path, &[sub.get_name().to_owned()]].concat()));
-    std::iter::once(path.to_vec()).chain(inner).collect()
-}
 
 /// Returns whether the command only has subcommands.
 fn is_group(path: &[String]) -> bool {
     ["credentials", "definitions", "profile", "chart"].iter().any(|group| path == [*group])
 }
 
-pub fn page(path: &[String], flag: &str) -> String {
-    let mut words: Vec<&str> = path.iter().map(String::as_str).collect();
-    words.push(flag);
-    let run = World::new().run(&words).assert_exit(0);
-    assert!(run.stderr.is_empty() && run.calls.is_empty(), "{run}");
-    run.stdout
-}
-
 #[test]
 fn each_page_has_a_working_example() {
-    for path in
-        pages(&mqctl::app::command(), &[]).iter().filter(|path| !path.is_empty() && !is_group(path))
+    for path in command_paths(&mqctl::app::command(), &[])
+        .iter()
+        .filter(|path| !path.is_empty() && !is_group(path))
     {
-        let page = page(path, "--help");
+        let page = help_page(path, "--help");
         let examples: Vec<&str> =
             page.lines().skip_while(|line| !line.starts_with("Example")).skip(1).collect();
         let examples: Vec<&str> =
@@ -69,7 +55,7 @@ fn first_lines_have_no_full_stop() {
 /// The help is written by hand, so a new default must be changed there, too.
 #[test]
 fn init_help_shows_the_defaults_of_a_profile() {
-    let page = page(&["init".to_owned()], "--help");
+    let page = help_page(&["init".to_owned()], "--help");
     for field in InitField::VARIANTS.iter().filter(|field| **field != InitField::Namespace) {
         let (Some(flag), Some(default)) = (field.flag(), field.default()) else { continue };
         assert!(page.contains(&format!("(default: {default})")), "{flag}: {default}");
@@ -79,8 +65,8 @@ fn init_help_shows_the_defaults_of_a_profile() {
 
 #[test]
 fn help_fits_into_100_columns() {
-    for path in pages(&mqctl::app::command(), &[]) {
-        let page = page(&path, "--help");
+    for path in command_paths(&mqctl::app::command(), &[]) {
+        let page = help_page(&path, "--help");
         let wide: Vec<&str> = page.lines().filter(|line| line.chars().count() > 100).collect();
         assert!(wide.is_empty(), "{path:?}: {wide:?}");
     }
@@ -88,7 +74,7 @@ fn help_fits_into_100_columns() {
 
 #[test]
 fn overview_opens_with_the_main_commands() {
-    let overview = page(&[], "--help");
+    let overview = help_page(&[], "--help");
     let rows = overview.split("\n\n").nth(1).unwrap().lines();
     let names: Vec<&str> = rows.filter_map(|row| row.split_whitespace().next()).collect();
     assert_eq!(
@@ -100,7 +86,7 @@ fn overview_opens_with_the_main_commands() {
 #[test]
 fn prints_the_overview_without_a_command() {
     let world = World::new();
-    let overview = page(&[], "--help");
+    let overview = help_page(&[], "--help");
     assert_eq!(world.run(&[]).assert_exit(64).stderr, overview);
     assert_eq!(world.run_with(("MQCTL_CONTEXT", "test"), &[]).assert_exit(64).stderr, overview);
     assert_eq!(world.run(&["help"]).assert_exit(0).stdout, overview);

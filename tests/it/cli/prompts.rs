@@ -1,27 +1,11 @@
 //! Terminal prompts: confirmation, typed names and Ctrl-C.
 
-use rexpect::process::WaitStatus;
-use rexpect::session::{PtySession, spawn_command};
-
-use crate::harness::objects;
-use crate::harness::world::World;
+use rexpect::session::spawn_command;
 use stand_in::Call;
 
-/// How long to wait for a prompt on a busy machine.
-pub const PATIENCE_MS: u64 = 30_000;
-
-pub fn at_terminal(world: &World, args: &[&str]) -> PtySession {
-    spawn_command(world.command(args), Some(PATIENCE_MS)).unwrap()
-}
-
-/// Returns the remaining output and the exit code.
-pub fn to_the_end(mut session: PtySession) -> (String, i32) {
-    let rest = session.exp_eof().unwrap();
-    match session.process().wait().unwrap() {
-        WaitStatus::Exited(_, code) => (rest, code),
-        other => panic!("{other:?}: {rest}"),
-    }
-}
+use crate::fixtures::terminal::{PROMPT_TIMEOUT_MS, at_terminal, read_until_exit};
+use crate::harness::objects;
+use crate::harness::world::World;
 
 fn changes(world: &World) -> usize {
     world.calls().iter().filter(|call: &&Call| !call.is_read() && !call.is_lease_call()).count()
@@ -36,7 +20,7 @@ fn answered(answer: &str) -> (String, i32, usize) {
     assert!(before.contains("Install the Helm release"), "{before}");
     session.send(answer).unwrap();
     session.flush().unwrap();
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     let changes = changes(&world);
     (words, code, changes)
 }
@@ -60,7 +44,7 @@ fn expose_shows_opened_ports_before_asking() {
         "{before}"
     );
     session.send_line("n").unwrap();
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     assert_eq!((code, changes(&world)), (1, 0), "{words}");
 }
 
@@ -79,7 +63,7 @@ fn named(protected: bool, args: &[&str], name: &str) -> (String, i32, usize) {
     let mut session = at_terminal(&world, &[&["delete", "prodmq", "--purge"], args].concat());
     session.exp_string("Type the release name to continue").unwrap();
     session.send_line(name).unwrap();
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     let changes = changes(&world);
     (words, code, changes)
 }
@@ -118,7 +102,7 @@ fn ctrl_c_at_a_prompt_changes_nothing_and_restores_the_cursor() {
         let mut session = at_terminal(&world, args);
         session.exp_string(prompt).unwrap();
         session.send_control('c').unwrap();
-        let (words, code) = to_the_end(session);
+        let (words, code) = read_until_exit(session);
         assert_eq!((code, changes(&world)), (130, 0), "{words}");
         assert!(
             words.contains("\x1b[?25h") && words.contains("interrupted; nothing was changed"),
@@ -136,7 +120,7 @@ fn ctrl_c_while_waiting_reports_completed_steps() {
     session.exp_string("Installed the Helm release").unwrap();
     session.exp_string("cannot be scheduled").unwrap();
     session.send_control('c').unwrap();
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     assert_eq!((code, changes(&world)), (130, 2), "{words}");
     let status = world.run(&["status", "prodmq", "-o", "json"]).json();
     assert_eq!(status["unfinished"]["finish"], "mqctl install prodmq", "{words}");
@@ -154,9 +138,9 @@ fn ci_and_no_input_disable_prompts() {
     let world = World::with_secrets();
     let mut command = world.command(&["install", "prodmq"]);
     command.env("CI", "1");
-    let ci = spawn_command(command, Some(PATIENCE_MS)).unwrap();
+    let ci = spawn_command(command, Some(PROMPT_TIMEOUT_MS)).unwrap();
     for session in [ci, at_terminal(&world, &["install", "prodmq", "--no-input"])] {
-        let (words, code) = to_the_end(session);
+        let (words, code) = read_until_exit(session);
         assert_eq!(code, 64, "{words}");
         assert!(words.contains("mqctl is not running interactively"), "{words}");
     }
@@ -167,7 +151,7 @@ fn ci_and_no_input_disable_prompts() {
 fn reveals_secrets_at_a_terminal_without_force() {
     let world = World::installed();
     let session = at_terminal(&world, &["credentials", "show", "prodmq", "--reveal"]);
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     assert_eq!(code, 0, "{words}");
     assert!(words.contains(objects::PASSWORD), "at a terminal --reveal needs no --force: {words}");
 }

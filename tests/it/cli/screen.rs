@@ -4,14 +4,16 @@ use insta::assert_snapshot;
 use rexpect::session::{PtySession, spawn_command};
 use vt100::{Color, Parser};
 
-use super::prompts::{PATIENCE_MS, to_the_end};
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::network::{listen_on_node_port, with_pods_on_localhost};
+use crate::fixtures::outages::{all_brokers_waiting, two_brokers_given_up, two_nodes_lost};
+use crate::fixtures::releases::{
+    DEPLOYED_MANIFEST, before_init, with_edited_profile, with_next_manifest,
+};
+use crate::fixtures::terminal::{PROMPT_TIMEOUT_MS, read_until_exit};
 use crate::harness::objects::{self, COOKIE};
 use crate::harness::world::{PROFILE, World};
-use crate::plan::layout::edited;
-use crate::recover::give_up::{given_up, two_nodes_lost};
-use crate::recover::trap;
-use crate::upgrade::{DEPLOYED, changed};
-use crate::{doctor, expose, init};
 
 const ROWS: u16 = 150;
 const STATUS: [&str; 2] = ["status", "prodmq"];
@@ -19,7 +21,7 @@ const STATUS: [&str; 2] = ["status", "prodmq"];
 /// Starts mqctl in a terminal of this width, after some shell commands.
 fn start(world: &World, columns: u16, before: &str, args: &[&str]) -> PtySession {
     let script = format!("/bin/stty rows {ROWS} cols {columns}\n{before}\nexec \"$0\" \"$@\"");
-    spawn_command(world.shell(&script, args), Some(PATIENCE_MS)).unwrap()
+    spawn_command(world.shell(&script, args), Some(PROMPT_TIMEOUT_MS)).unwrap()
 }
 
 fn emulate(output: &str, columns: u16) -> Parser {
@@ -31,7 +33,7 @@ fn emulate(output: &str, columns: u16) -> Parser {
 }
 
 fn show(world: &World, columns: u16, args: &[&str]) -> Parser {
-    emulate(&to_the_end(start(world, columns, "", args)).0, columns)
+    emulate(&read_until_exit(start(world, columns, "", args)).0, columns)
 }
 
 /// Returns the screen's rows. `↩` marks a row that the terminal itself wrapped.
@@ -76,9 +78,9 @@ fn new_image() -> World {
     let manifest = |tag: &str| {
         let labelled = format!("{{labels: {{app.kubernetes.io/version: {tag}}}, name: prodmq");
         let container = format!("name: rabbitmq, image: \"rabbitmq:{tag}\",");
-        DEPLOYED.replace("{name: prodmq", &labelled).replace("name: rabbitmq,", &container)
+        DEPLOYED_MANIFEST.replace("{name: prodmq", &labelled).replace("name: rabbitmq,", &container)
     };
-    let world = changed(
+    let world = with_next_manifest(
         &manifest("4.3.8").replace("512Mi", "1Gi").replace("heartbeat = 60", "heartbeat = 30"),
     );
     world.write("cluster/manifest", &manifest("4.3.5"));
@@ -89,7 +91,7 @@ fn new_image() -> World {
 fn outdated_single_broker() -> World {
     let world = World::new();
     let mut set: serde_json::Value =
-        serde_json::from_str(&init::read(&world, "chart/statefulset.prodmq")).unwrap();
+        serde_json::from_str(&read_file(&world, "chart/statefulset.prodmq")).unwrap();
     set["spec"]["replicas"] = 1.into();
     set["status"]["readyReplicas"] = 1.into();
     set["status"]["updatedReplicas"] = 1.into();
@@ -109,7 +111,7 @@ fn outdated_single_broker() -> World {
     world.profile("prodmq", &profile);
     world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
 
-    let manifest = DEPLOYED.replace("replicas: 3", "replicas: 1");
+    let manifest = DEPLOYED_MANIFEST.replace("replicas: 3", "replicas: 1");
     world.write("cluster/manifest", &manifest);
     world.object("next", &serde_json::json!({"manifest": manifest.replace("512Mi", "2Gi")}));
     world.profile("prodmq", &format!("{profile}resources: {{limits: {{memory: 2Gi}}}}\n"));
@@ -118,13 +120,13 @@ fn outdated_single_broker() -> World {
 
 #[test]
 fn the_main_screens_fit_in_80_by_24() {
-    let new = init::world();
-    let running = expose::on_this_machine();
-    expose::broker(&running);
-    let healthy = doctor::probed(World::installed());
-    let outdated = edited("", "resources: {limits: {memory: 2Gi}}\n");
+    let new = before_init();
+    let running = with_pods_on_localhost();
+    listen_on_node_port(&running);
+    let healthy = with_doctor_probes(World::installed());
+    let outdated = with_edited_profile("", "resources: {limits: {memory: 2Gi}}\n");
     let single = outdated_single_broker();
-    let down = trap();
+    let down = all_brokers_waiting();
 
     for (world, command) in [
         (&new, "--help"),
@@ -141,7 +143,7 @@ fn the_main_screens_fit_in_80_by_24() {
         (&healthy, "doctor prodmq"),
     ] {
         let args: Vec<&str> = command.split(' ').collect();
-        let (output, code) = to_the_end(start(world, 80, "", &args));
+        let (output, code) = read_until_exit(start(world, 80, "", &args));
         let page = rows(&emulate(&output, 80));
 
         // The shell's prompt takes the last row. Only the path of a saved file may be too wide.
@@ -203,7 +205,7 @@ fn explanations_fit() {
 
 #[test]
 fn recovery_folds_refused_strategies_until_asked() {
-    let world = trap();
+    let world = all_brokers_waiting();
     let mut session = start(&world, 60, "", &["recover", "prodmq", "--yes"]);
     let page = rows(&emulate(&session.exp_string("Choose a recovery").unwrap(), 60));
     assert!(!page.contains("refused"), "{page}");
@@ -239,7 +241,7 @@ fn colors_verdicts_dangers_and_diffs() {
 fn obeys_the_choice_of_colors() {
     let world = World::installed();
     for choice in ["export NO_COLOR=1", "export MQCTL_COLOR=never", "export TERM=dumb"] {
-        let (output, _) = to_the_end(start(&world, 80, choice, &STATUS));
+        let (output, _) = read_until_exit(start(&world, 80, choice, &STATUS));
         assert_eq!(color_of(&emulate(&output, 80), "healthy"), Color::Default, "{choice}");
     }
     assert!(
@@ -259,7 +261,7 @@ fn leaves_json_scripts_and_secrets_alone() {
         &["completions", "fish"],
         &["credentials", "show", "prodmq", "--reveal", "--force"],
     ] {
-        let (output, _) = to_the_end(start(&world, 60, "exec 2>/dev/null", args));
+        let (output, _) = read_until_exit(start(&world, 60, "exec 2>/dev/null", args));
         let piped: String = world.run(args).stdout.bytes().map(char::from).collect();
         assert_eq!(output.replace("\r\n", "\n"), piped, "{args:?}");
     }
@@ -283,7 +285,7 @@ fn shows_a_spinner_during_a_slow_read() {
     let mut session = start(&world, 80, "true", &STATUS);
     let waiting = session.exp_string("Waiting for ").unwrap() + "Waiting for ";
     drop(lock);
-    let page = rows(&emulate(&(waiting + &to_the_end(session).0), 80));
+    let page = rows(&emulate(&(waiting + &read_until_exit(session).0), 80));
     assert!(page.starts_with("test / rabbitmq / prodmq") && !page.contains("Waiting"), "{page}");
 }
 
@@ -298,7 +300,7 @@ fn status_shows_the_rest_of_the_page_while_a_broker_hangs() {
     assert!(rows(&emulate(&meanwhile, 100)).contains("prodmq-2"), "{meanwhile}");
 
     std::fs::remove_file(world.path("hold")).unwrap();
-    let page = rows(&emulate(&(meanwhile + &to_the_end(session).0), 100));
+    let page = rows(&emulate(&(meanwhile + &read_until_exit(session).0), 100));
     assert!(page.starts_with("test / rabbitmq / prodmq     healthy"), "{page}");
     assert!(!page.to_lowercase().contains("waiting") && !page.contains("unknown"), "{page}");
 }
@@ -316,7 +318,7 @@ fn watch_redraws_in_place_and_outlasts_a_failed_read() {
         "{page}"
     );
     session.send_control('c').unwrap();
-    assert_eq!(to_the_end(session).1, 130);
+    assert_eq!(read_until_exit(session).1, 130);
 }
 
 #[test]
@@ -331,8 +333,8 @@ fn status_names_a_command_while_a_broker_starts() {
 fn each_screen_of_a_recovery_fits_a_standard_terminal() {
     let walks = [
         (two_nodes_lost(), [("No, continue without them", "j\r"), ("to continue:", "\r")]),
-        (given_up(), [("quit", "\r"), ("to continue:", "\r")]),
-        (trap(), [("quit", "\r"), ("[y/N]", "\r")]),
+        (two_brokers_given_up(), [("quit", "\r"), ("to continue:", "\r")]),
+        (all_brokers_waiting(), [("quit", "\r"), ("[y/N]", "\r")]),
     ];
 
     let mut screens = Vec::new();
@@ -346,7 +348,7 @@ fn each_screen_of_a_recovery_fits_a_standard_terminal() {
             session.send(keys).unwrap();
             session.flush().unwrap();
         }
-        to_the_end(session);
+        read_until_exit(session);
     }
     assert_snapshot!(screens[0], @"
     problem: only 1 of 3 brokers is running

@@ -3,7 +3,7 @@
 use clap::Parser as _;
 use mqctl::app::Cli;
 
-use crate::doctor::probed;
+use crate::fixtures::brokers::with_doctor_probes;
 use crate::harness::world::{PROFILE, World};
 
 #[test]
@@ -72,7 +72,7 @@ fn destructive_commands_need_the_name() {
 
 #[test]
 fn repairs_and_expose_use_the_only_profile() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     for command in ["expose", "recover", "force-boot", "restart"] {
         let run = world.run(&[command, "--dry-run"]);
         assert!(run.stderr.contains("Using the only profile"), "{run}");

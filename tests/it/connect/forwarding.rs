@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::{Connection, add_script, wait_for_text, world};
-use crate::execute::child_processes::{has_ended, until};
+use crate::fixtures::processes::{has_ended, until};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 

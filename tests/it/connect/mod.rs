@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::execute::child_processes::until;
+use crate::fixtures::processes::until;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
 use crate::harness::world::{PROFILE, World};
 

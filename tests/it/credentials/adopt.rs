@@ -5,34 +5,24 @@ use std::fs;
 
 use insta::assert_snapshot;
 
-use crate::credentials::leaks::nowhere;
+use crate::fixtures::assertions::assert_not_leaked;
+use crate::fixtures::commands::ADOPT;
+use crate::fixtures::credentials::{CREDENTIALS_SECRET, with_lost_credentials};
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
-pub const ADOPT: [&str; 4] = ["credentials", "adopt", "prodmq", "--yes"];
 pub const DRY: [&str; 4] = ["credentials", "adopt", "prodmq", "--dry-run"];
-const SECRET: &str = "cluster/secret.prodmq-mqctl-credentials";
 const ASIDE: &str = "work/profiles/old-";
-
-/// The secrets file and the Secret are lost. The brokers are using the test secrets, and their pods
-/// were started with this password.
-pub fn forgotten(started_with: &str) -> World {
-    let world = World::installed();
-    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, started_with));
-    world.remove(SECRET);
-    world.remove(SECRETS_FILE);
-    world
-}
 
 /// Checks that both places have these secrets, that nothing is left to do, and that no output
 /// contains them.
 #[track_caller]
 pub fn assert_adopted(world: &World, run: &Transcript, cookie: &str, password: &str) {
     let file = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
-    let secret = fs::read_to_string(world.path(SECRET)).unwrap();
+    let secret = fs::read_to_string(world.path(CREDENTIALS_SECRET)).unwrap();
     for text in [cookie, password] {
-        nowhere(text, run);
+        assert_not_leaked(text, run);
         assert!(
             file.contains(&format!(": \"{text}\"\n")) && secret.contains(&objects::base64(text)),
             "{run}"
@@ -108,7 +98,7 @@ fn restores_a_lost_secrets_file_without_running_brokers() {
 
 #[test]
 fn install_suggests_adopt_for_missing_credentials() {
-    assert_snapshot!(refused(&forgotten(PASSWORD), &["install", "prodmq", "--yes"]), @"
+    assert_snapshot!(refused(&with_lost_credentials(PASSWORD), &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: could not find the Erlang cookie and password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2); nothing was changed
     hint: read them from the brokers:
@@ -117,7 +107,7 @@ fn install_suggests_adopt_for_missing_credentials() {
     see: mqctl explain CRED-UNKNOWN
     ");
     let one_is_lost = World::installed();
-    one_is_lost.remove(SECRET);
+    one_is_lost.remove(CREDENTIALS_SECRET);
     one_is_lost.write(SECRETS_FILE, &format!("password: \"{PASSWORD}\"\n"));
     ["prodmq-0", "prodmq-1", "prodmq-2"]
         .iter()
@@ -137,7 +127,7 @@ fn install_suggests_adopt_for_missing_credentials() {
 /// Neither the secrets file nor the Secret has them.
 #[test]
 fn adopts_credentials_from_running_brokers() {
-    let world = forgotten(PASSWORD);
+    let world = with_lost_credentials(PASSWORD);
     assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     Adopt the cluster's credentials
@@ -154,7 +144,7 @@ fn adopts_credentials_from_running_brokers() {
 #[test]
 fn resumes_after_a_kill_at_any_change() {
     World::after_each_kill(
-        || forgotten(PASSWORD),
+        || with_lost_credentials(PASSWORD),
         &ADOPT,
         |world| {
             let run = world.run(&ADOPT).assert_exit(0);
@@ -212,7 +202,7 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
 
 #[test]
 fn names_the_value_for_a_source_that_mqctl_cannot_write() {
-    let world = forgotten(PASSWORD);
+    let world = with_lost_credentials(PASSWORD);
     world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{env: MQ_PASSWORD}}}}\n"));
     let adopt = |args: &[&str]| world.run_with(("MQ_PASSWORD", "another-password"), args);
     assert_snapshot!(adopt(&ADOPT).assert_exit(0).output(), @"
@@ -245,7 +235,7 @@ fn names_the_value_for_a_source_that_mqctl_cannot_write() {
 
 #[test]
 fn prints_plan_and_report_as_json() {
-    let world = forgotten(PASSWORD);
+    let world = with_lost_credentials(PASSWORD);
     let plan = world.run(&[&DRY[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!((&plan["kind"], &plan["command"]), (&"Plan".into(), &"credentials adopt".into()));
     assert_eq!(plan["steps"].as_array().unwrap().len(), 2, "{plan:#}");
@@ -261,7 +251,7 @@ fn rejects_adoption_without_evidence() {
     hint: mqctl install prodmq
     ");
 
-    let divided = forgotten(PASSWORD);
+    let divided = with_lost_credentials(PASSWORD);
     let mut answer = objects::broker_status("prodmq-1");
     answer["cookie"] = "ab".repeat(32).into();
     divided.object("answer.prodmq-1", &answer);
@@ -273,7 +263,7 @@ fn rejects_adoption_without_evidence() {
     see: mqctl explain CRED-MISMATCH
     ");
 
-    let booting = forgotten(PASSWORD);
+    let booting = with_lost_credentials(PASSWORD);
     for pod in objects::PODS {
         let mut answer = objects::broker_status(pod);
         answer["running"] = false.into();
@@ -290,7 +280,7 @@ fn rejects_adoption_without_evidence() {
     let cut_short = World::installed();
     let secret = objects::secret(COOKIE, PASSWORD).to_string();
     let secret = secret.replace("\"password\"", "\"next-erlang-cookie\":\"bmV3\",\"password\"");
-    cut_short.write(SECRET, &secret);
+    cut_short.write(CREDENTIALS_SECRET, &secret);
     assert_snapshot!(refused(&cut_short, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the Erlang cookie rotation for `prodmq` was interrupted; nothing was changed
@@ -305,7 +295,7 @@ fn rejects_adoption_without_evidence() {
 /// A running broker has a cookie, so mqctl must not choose another one.
 #[test]
 fn rejects_adoption_if_a_running_broker_does_not_answer() {
-    let world = forgotten(PASSWORD);
+    let world = with_lost_credentials(PASSWORD);
     objects::PODS.iter().for_each(|pod| world.remove(&format!("cluster/answer.{pod}")));
     let run = world.run(&[&ADOPT[..], &["--new-password"]].concat()).assert_exit(69);
     run.assert_unchanged();

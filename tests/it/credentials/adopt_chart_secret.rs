@@ -2,17 +2,17 @@
 
 use insta::assert_snapshot;
 
-use crate::charts::external::speak;
-use crate::credentials::leaks::nowhere;
+use crate::fixtures::assertions::assert_not_leaked;
+use crate::fixtures::charts::use_external_chart;
+use crate::fixtures::plain_helm::{Family, SECRET, bitnami, plain, stable, text};
 use crate::harness::objects::{self, COOKIE, PASSWORD};
-use crate::harness::plain_helm::{Family, SECRET, bitnami, plain, stable, text};
 use crate::harness::world::{SECRETS_FILE, World};
 
 /// Writes a profile as a user would.
 fn by_hand(family: &Family) -> World {
     let world = plain(family);
     world.remove("work/charts");
-    speak(&world, family.chart, "");
+    use_external_chart(&world, family.chart, "");
     world
 }
 
@@ -26,7 +26,7 @@ fn adopts_credentials_from_the_secret_of_the_chart() {
         assert!(dry.stdout.contains(said), "{dry}");
         let run = world.run(&["credentials", "adopt", "prodmq", "--yes", "-vv"]).assert_exit(0);
         for secret in [PASSWORD, COOKIE] {
-            nowhere(secret, &run);
+            assert_not_leaked(secret, &run);
             assert!(
                 text(&world, SECRETS_FILE).contains(secret)
                     && text(&world, SECRET).contains(&objects::base64(secret))

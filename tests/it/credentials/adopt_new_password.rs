@@ -4,7 +4,9 @@ use std::fs;
 
 use insta::assert_snapshot;
 
-use crate::credentials::adopt::{ADOPT, DRY, assert_adopted, forgotten, refused};
+use crate::credentials::adopt::{DRY, assert_adopted, refused};
+use crate::fixtures::commands::ADOPT;
+use crate::fixtures::credentials::with_lost_credentials;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
@@ -29,7 +31,7 @@ fn assert_done(world: &World, run: &Transcript) -> [String; 2] {
 
 #[test]
 fn sets_a_new_password_in_running_brokers() {
-    let world = forgotten(FORMER);
+    let world = with_lost_credentials(FORMER);
     assert_snapshot!(refused(&world, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the brokers of `prodmq` rejected every known password for `user`; nothing was changed
@@ -58,7 +60,7 @@ fn sets_a_new_password_in_running_brokers() {
 /// `--new-password` does not replace a password that works.
 #[test]
 fn keeps_a_known_password() {
-    let world = forgotten(PASSWORD);
+    let world = with_lost_credentials(PASSWORD);
     let run = world.run(&ANEW).assert_exit(0);
     assert_adopted(&world, &run, COOKIE, PASSWORD);
 }
@@ -80,7 +82,7 @@ fn backs_up_a_file_with_a_wrong_password() {
 
 /// Only the volumes are left. Their brokers have the only copy of the password.
 fn volumes_only() -> World {
-    let world = forgotten(FORMER);
+    let world = with_lost_credentials(FORMER);
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     world.object("runs-with", &objects::broker_credentials(None, PASSWORD, FORMER));
     world
@@ -165,7 +167,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
 #[test]
 fn resumes_after_a_kill_with_running_brokers() {
     World::after_each_kill(
-        || forgotten(FORMER),
+        || with_lost_credentials(FORMER),
         &ANEW,
         |world| {
             let run = world.run(&ANEW).assert_exit(0);
@@ -210,7 +212,7 @@ fn rejects_a_new_password_if_a_broker_has_the_cookie() {
     see: mqctl explain CRED-UNKNOWN
     ");
 
-    let sourced = forgotten(FORMER);
+    let sourced = with_lost_credentials(FORMER);
     sourced.profile(
         "prodmq",
         &format!("{PROFILE}credentials: {{password: {{file: password.txt}}}}\n"),

@@ -5,54 +5,20 @@ use std::fs;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::certificate;
-use crate::errors::invalid_input::{refused, refused_at_once};
+use crate::fixtures::assertions::{assert_refusal, assert_refusal_without_calls};
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::cluster::edit_object;
+use crate::fixtures::commands::UPGRADE;
+use crate::fixtures::credentials::{
+    BOUND_USER, bound_password, secret_data, store_certificate, with_applied_binding,
+    with_declared_binding,
+};
 use crate::harness::objects::{self, base64};
-use crate::harness::world::{PROFILE, World};
+use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
-const USERS: &str = "users:
-- name: orders
-  password: {generate: true}
-  binding: {namespace: shop, name: orders-mq}
-  permissions: [{vhost: shop/eu, read: '.*'}]
-";
-const FILE: &str = "work/profiles/prodmq.secrets.yaml";
-const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
 const CONFIRMED: [&str; 4] = ["upgrade", "prodmq", "--confirm", "prodmq"];
 const PURGE: [&str; 5] = ["delete", "prodmq", "--purge", "--confirm", "prodmq"];
 const ROTATE: [&str; 6] = ["credentials", "rotate", "prodmq", "--user", "orders", "--yes"];
-
-fn declared(world: World) -> World {
-    world.profile("prodmq", &format!("{PROFILE}{USERS}"));
-    world.object("namespace.shop", &objects::named("Namespace", "shop"));
-    world
-}
-
-/// The broker has the user, and reports every password as new.
-pub fn applied(world: World) -> World {
-    let world = declared(world);
-    world.run(&UPGRADE).assert_exit(0);
-
-    let permission = json!({"vhost": "shop/eu", "configure": "", "write": "", "read": ".*"});
-    let user = json!({"name": "orders", "login": false, "tags": [], "permissions": [permission]});
-    world.answer("*users:read", &json!({"vhosts": ["shop/eu"], "existing": [user]}));
-    world
-}
-
-fn data(world: &World, secret: &str) -> Value {
-    let text = fs::read_to_string(world.path(&format!("cluster/secret.{secret}")));
-    text.map_or(Value::Null, |text| serde_json::from_str::<Value>(&text).unwrap()["data"].take())
-}
-
-/// The password, which must be the same in the file and in both Secrets.
-#[track_caller]
-pub fn password(world: &World) -> String {
-    let file: Value = serde_yaml::from_str(&fs::read_to_string(world.path(FILE)).unwrap()).unwrap();
-    let password = file["users"]["orders"].as_str().unwrap();
-    assert_eq!(data(world, "prodmq-mqctl-users")["orders"], base64(password));
-    assert_eq!(data(world, "orders-mq")["password"], base64(password));
-    password.to_owned()
-}
 
 fn store_foreign_secret(world: &World) {
     let mut secret = objects::named("Secret", "orders-mq");
@@ -63,10 +29,10 @@ fn store_foreign_secret(world: &World) {
 
 #[test]
 fn shows_the_plans() {
-    let first = declared(World::installed()).run(&["plan", "prodmq"]).assert_exit(0);
+    let first = with_declared_binding(World::installed()).run(&["plan", "prodmq"]).assert_exit(0);
     first.assert_unchanged();
 
-    let world = applied(World::installed());
+    let world = with_applied_binding(World::installed());
     let rotation = world.run(&[&ROTATE[..], &["--dry-run"]].concat()).assert_exit(0);
     world.profile("prodmq", PROFILE);
     let removal = world.run(&["plan", "prodmq"]).assert_exit(0);
@@ -75,9 +41,9 @@ fn shows_the_plans() {
 
 #[test]
 fn writes_the_connection_and_prints_no_password() {
-    let world = declared(World::new());
+    let world = with_declared_binding(World::new());
     let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(0);
-    let password = password(&world);
+    let password = bound_password(&world);
     let uri = format!("amqp://orders:{password}@prodmq.rabbitmq.svc:5672/shop%2Feu");
 
     let expected = [
@@ -91,7 +57,7 @@ fn writes_the_connection_and_prints_no_password() {
         ("uri", &uri),
     ];
     assert_eq!(
-        data(&world, "orders-mq"),
+        secret_data(&world, "orders-mq"),
         Value::from_iter(expected.map(|(key, text)| (key, base64(text))))
     );
 
@@ -109,14 +75,14 @@ fn writes_the_connection_and_prints_no_password() {
 
 #[test]
 fn upgrade_finishes_a_killed_rotation() {
-    let world = applied(World::installed());
+    let world = with_applied_binding(World::installed());
     World::after_each_kill(
         || world.copy(),
         &ROTATE,
         |world| {
             let run = world.run(&UPGRADE).assert_exit(0);
             let write = run.calls.iter().find(|call| call.function() == Some("mqctl_users:write"));
-            assert!(write.unwrap().stdin.contains(&password(world)));
+            assert!(write.unwrap().stdin.contains(&bound_password(world)));
         },
     );
 }
@@ -124,91 +90,92 @@ fn upgrade_finishes_a_killed_rotation() {
 #[test]
 fn finds_the_secret_of_a_killed_upgrade_again() {
     World::after_each_kill(
-        || declared(World::installed()),
+        || with_declared_binding(World::installed()),
         &UPGRADE,
         |world| {
             world.profile("prodmq", PROFILE);
             world.run(&CONFIRMED).assert_exit(0);
-            assert_eq!(data(world, "orders-mq"), Value::Null);
+            assert_eq!(secret_data(world, "orders-mq"), Value::Null);
         },
     );
 }
 
 #[test]
 fn another_checkout_never_brings_back_a_rotated_password() {
-    let world = applied(World::installed());
-    let old = password(&world);
-    let old_file = fs::read_to_string(world.path(FILE)).unwrap();
+    let world = with_applied_binding(World::installed());
+    let old = bound_password(&world);
+    let old_file = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     world.run(&ROTATE).assert_exit(0);
-    let new = password(&world);
+    let new = bound_password(&world);
     assert_ne!(new, old);
 
-    fs::write(world.path(FILE), &old_file).unwrap();
+    fs::write(world.path(SECRETS_FILE), &old_file).unwrap();
     world.run(&UPGRADE).assert_exit(0);
-    assert_eq!(password(&world), new);
+    assert_eq!(bound_password(&world), new);
 
-    fs::write(world.path(FILE), &old_file).unwrap();
+    fs::write(world.path(SECRETS_FILE), &old_file).unwrap();
     world.remove("cluster/secret.prodmq-mqctl-users");
     world.run(&UPGRADE).assert_exit(0);
-    assert_ne!(password(&world), old);
+    assert_ne!(bound_password(&world), old);
 }
 
 #[test]
 fn rotation_applies_no_other_change() {
     assert!(
-        refused(&declared(World::installed()).run(&ROTATE), 78).contains("mqctl upgrade prodmq")
+        assert_refusal(&with_declared_binding(World::installed()).run(&ROTATE), 78)
+            .contains("mqctl upgrade prodmq")
     );
 
-    let world = applied(World::installed());
+    let world = with_applied_binding(World::installed());
     for (from, to) in [
         ("read:", "write:"),
         ("orders-mq", "other"),
         ("generate: true", "secret: {name: a, key: b}"),
     ] {
-        world.profile("prodmq", &format!("{PROFILE}{}", USERS.replace(from, to)));
-        assert!(refused(&world.run(&ROTATE), 78).contains("mqctl upgrade prodmq"));
+        world.profile("prodmq", &format!("{PROFILE}{}", BOUND_USER.replace(from, to)));
+        assert!(assert_refusal(&world.run(&ROTATE), 78).contains("mqctl upgrade prodmq"));
     }
 }
 
 #[test]
 fn neither_overwrites_nor_deletes_a_foreign_secret() {
-    let world = applied(World::installed());
+    let world = with_applied_binding(World::installed());
     store_foreign_secret(&world);
-    assert_snapshot!(refused(&world.run(&CONFIRMED), 78));
+    assert_snapshot!(assert_refusal(&world.run(&CONFIRMED), 78));
 
     world.profile("prodmq", PROFILE);
     for command in [&UPGRADE[..], &PURGE] {
         let world = world.copy();
         world.run(command).assert_exit(0);
-        assert_eq!(data(&world, "orders-mq")["password"], base64("theirs"));
+        assert_eq!(secret_data(&world, "orders-mq")["password"], base64("theirs"));
     }
 }
 
 #[test]
 fn deletes_a_binding_only_with_the_name_of_the_release() {
-    let world = applied(World::installed());
+    let world = with_applied_binding(World::installed());
     world.profile("prodmq", PROFILE);
-    refused(&world.run(&UPGRADE), 64);
+    assert_refusal(&world.run(&UPGRADE), 64);
 
     let purge = world.run(&PURGE).assert_exit(0);
     assert!(purge.output().contains(" secret/prodmq-mqctl-users"), "{purge}");
-    assert_eq!(data(&world, "orders-mq"), Value::Null);
+    assert_eq!(secret_data(&world, "orders-mq"), Value::Null);
 }
 
 #[test]
 fn checks_the_permission_in_the_namespace_of_the_application() {
-    let world = declared(World::installed());
+    let world = with_declared_binding(World::installed());
     let attributes = json!({"verb": "create", "resource": "secrets"});
     let review = json!({"spec": {"resourceAttributes": attributes}, "status": {"allowed": false}});
     world.respond("kubectl *--namespace shop create *", 0, &review.to_string(), "");
-    assert!(refused(&world.run(&UPGRADE), 77).contains("namespace `shop`: create secrets"));
+    assert!(assert_refusal(&world.run(&UPGRADE), 77).contains("namespace `shop`: create secrets"));
 }
 
 #[test]
 fn connect_passes_login_virtual_host_and_authority() {
-    let world = applied(World::installed());
-    world.profile("prodmq", &format!("{PROFILE}{USERS}tls: {{secret: mq-tls}}\n"));
-    certificate::store(&world, "mq-tls", "root -1 90 subjectAltName=DNS:localhost");
+    let world = with_applied_binding(World::installed());
+    world.profile("prodmq", &format!("{PROFILE}{BOUND_USER}tls: {{secret: mq-tls}}\n"));
+    store_certificate(&world, "mq-tls", "root -1 90 subjectAltName=DNS:localhost");
     let ports = json!([{"name": "amqps", "port": 5671}, {"name": "mqtt", "port": 1883}]);
     world.object("service.prodmq", &objects::service(&ports));
     let variable = |name| {
@@ -218,12 +185,12 @@ fn connect_passes_login_virtual_host_and_authority() {
     };
 
     let url = variable("AMQP_URL");
-    assert!(url.starts_with(&format!("amqps://orders:{}@", password(&world))), "{url}");
+    assert!(url.starts_with(&format!("amqps://orders:{}@", bound_password(&world))), "{url}");
     assert!(url.ends_with("/shop%2Feu"), "{url}");
     assert!(variable("MQTT_URL").starts_with("mqtt://shop%2Feu%3Aorders:"));
 
     let file = world.path(variable("RABBITMQ_CA_FILE").trim_start_matches("~/"));
-    assert_eq!(base64(&fs::read_to_string(file).unwrap()), data(&world, "mq-tls")["ca.crt"]);
+    assert_eq!(base64(&fs::read_to_string(file).unwrap()), secret_data(&world, "mq-tls")["ca.crt"]);
 
     let unknown = world.run(&["connect", "prodmq", "--user", "order"]).assert_exit(64);
     assert!(unknown.stderr.contains("(available: orders)"), "{unknown}");
@@ -237,14 +204,14 @@ fn reports_all_mistakes() {
 - {name: b, permissions: [], password: {generate: false}, binding: {name: prodmq-mqctl-ca}}
 - {name: c, permissions: [], password: {generate: true, secret: {}}, binding: shop}
 ";
-    world.profile("prodmq", &format!("{PROFILE}{USERS}{more}"));
-    assert_snapshot!(refused_at_once(&world.run(&UPGRADE), 65));
+    world.profile("prodmq", &format!("{PROFILE}{BOUND_USER}{more}"));
+    assert_snapshot!(assert_refusal_without_calls(&world.run(&UPGRADE), 65));
 }
 
 #[test]
 fn doctor_tries_the_password_in_the_secret_of_an_application() {
-    let world = crate::doctor::probed(applied(World::installed()));
-    crate::discovery::change(&world, "secret.orders-mq", |secret| {
+    let world = with_doctor_probes(with_applied_binding(World::installed()));
+    edit_object(&world, "secret.orders-mq", |secret| {
         secret["data"]["password"] = base64("only-in-the-binding").into();
     });
 
@@ -258,7 +225,7 @@ fn doctor_tries_the_password_in_the_secret_of_an_application() {
 
 #[test]
 fn a_rotation_names_the_workloads_that_read_the_password() {
-    let world = applied(World::installed());
+    let world = with_applied_binding(World::installed());
     for (kind, name, key) in [
         ("Deployment", "orders", "uri"),
         ("Deployment", "monitor", "host"),

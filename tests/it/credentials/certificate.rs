@@ -1,14 +1,16 @@
 //! The profile's `tls` section: Secret validation, generated certificates and TLS between brokers.
 
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Command;
 
 use insta::assert_snapshot;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::commands::DOCTOR;
+use crate::fixtures::credentials::{certificate_secret, store_certificate};
+use crate::fixtures::releases::wanting_more_memory;
 use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
-use crate::{doctor, program, upgrade};
 
 const INSTALL: [&str; 6] = ["install", "prodmq", "--yes", "-vv", "--timeout", "2s"];
 const RENEW: [&str; 6] = ["credentials", "rotate", "prodmq", "--certificate", "--yes", "-vv"];
@@ -20,29 +22,9 @@ fn with_tls(world: World, tls: &str) -> World {
     world
 }
 
-/// Returns a Secret with the certificate that `tests/tls/issue` creates for these arguments, and
-/// `root` as its `ca.crt`.
-fn secret(name: &str, arguments: &str) -> Value {
-    let dir = tempfile::tempdir().unwrap();
-    let script = format!("$0 root root -900 20000; $0 middle root -900 900; $0 own {arguments}");
-    let issue = format!("{}/tests/tls/issue", program::REPOSITORY);
-    let output =
-        Command::new("sh").args(["-efc", &script, &issue]).current_dir(&dir).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let read = |file| objects::base64(&std::fs::read_to_string(dir.path().join(file)).unwrap());
-    let data = json!({"tls.crt": read("own.crt"), "ca.crt": read("root.crt"), "tls.key": "CANARY"});
-    let mut secret = objects::of_mqctl("Secret", name);
-    secret["data"] = json!(data);
-    secret
-}
-
-pub fn store(world: &World, name: &str, arguments: &str) {
-    world.object(&format!("secret.{name}"), &secret(name, arguments));
-}
-
 #[test]
 fn doctor_names_expiry_name_and_chain() {
-    let world = with_tls(doctor::probed(World::installed()), "secret: mq-tls");
+    let world = with_tls(with_doctor_probes(World::installed()), "secret: mq-tls");
     let mut lines = Vec::new();
     for (arguments, exit) in [
         (VALID, 0),
@@ -53,7 +35,7 @@ fn doctor_names_expiry_name_and_chain() {
         ("root -1 90 subjectAltName=DNS:*.svc", 0),
         ("middle -1 90 subjectAltName=DNS:prodmq.rabbitmq.svc", 0),
     ] {
-        store(&world, "mq-tls", arguments);
+        store_certificate(&world, "mq-tls", arguments);
         let page = world.run(&["doctor", "prodmq", "-o", "json"]).assert_exit(exit).json();
         let findings =
             page["findings"].as_array().unwrap().iter().filter(|one| one["code"] == "CERTIFICATE");
@@ -69,15 +51,15 @@ fn doctor_names_expiry_name_and_chain() {
 
 #[test]
 fn doctor_tells_a_missing_secret_from_a_forbidden_one() {
-    let world = with_tls(doctor::probed(World::installed()), "secret: mq-tls");
+    let world = with_tls(with_doctor_probes(World::installed()), "secret: mq-tls");
     let mut set = objects::stateful_set(3, "d");
     set["spec"]["template"]["spec"]["volumes"] =
         json!([{"name": "tls", "secret": {"secretName": "mq-tls"}}]);
     world.object("statefulset.prodmq", &set);
-    assert!(world.run(&doctor::DOCTOR).assert_exit(4).stdout.contains("`mq-tls` does not exist"));
+    assert!(world.run(&DOCTOR).assert_exit(4).stdout.contains("`mq-tls` does not exist"));
     let forbidden = "Error from server (Forbidden): secrets \"mq-tls\" is forbidden";
     world.respond("kubectl * get * secret/mq-tls*", 1, &set.to_string(), forbidden);
-    let run = world.run(&doctor::DOCTOR);
+    let run = world.run(&DOCTOR);
     assert!(!run.stdout.contains("CERTIFICATE") && run.output().contains("forbidden"), "{run}");
 }
 
@@ -85,7 +67,7 @@ fn doctor_tells_a_missing_secret_from_a_forbidden_one() {
 fn refuses_certificates_that_brokers_would_refuse() {
     let world = with_tls(World::with_secrets(), BETWEEN);
     let changed = |key: &str, text: &str| {
-        let mut secret = secret("mq-tls", VALID);
+        let mut secret = certificate_secret("mq-tls", VALID);
         secret["data"][key] = objects::base64(text).into();
         secret
     };
@@ -93,10 +75,16 @@ fn refuses_certificates_that_brokers_would_refuse() {
         (changed("tls.crt", "-----BEGIN CERTIFICATE-----\nMIIB\n-----END"), "has no certificate"),
         (changed("tls.key", ""), "has no `tls.key`"),
         (changed("ca.crt", ""), "the root certificate"),
-        (secret("mq-tls", &VALID.replace("root", "middle")), "a chain"),
-        (secret("mq-tls", &VALID.replace("prodmq", "other")), "the name prodmq.rabbitmq.svc"),
-        (secret("mq-tls", &format!("{VALID} extendedKeyUsage=serverAuth")), "`client auth`"),
-        (secret("mq-tls", &VALID.replace("-1 90", "-9 -1")), "expired"),
+        (certificate_secret("mq-tls", &VALID.replace("root", "middle")), "a chain"),
+        (
+            certificate_secret("mq-tls", &VALID.replace("prodmq", "other")),
+            "the name prodmq.rabbitmq.svc",
+        ),
+        (
+            certificate_secret("mq-tls", &format!("{VALID} extendedKeyUsage=serverAuth")),
+            "`client auth`",
+        ),
+        (certificate_secret("mq-tls", &VALID.replace("-1 90", "-9 -1")), "expired"),
     ] {
         world.object("secret.mq-tls", &secret);
         let run = world.run(&INSTALL).assert_exit(78);
@@ -114,7 +102,7 @@ fn install_needs_a_login_with_the_certificate_of_the_secret() {
         (r#"{"untested":"proxy_protocol"}"#, 0, "Skipped the TLS login test"),
     ] {
         let world = with_tls(World::with_secrets(), "secret: mq-tls");
-        store(&world, "mq-tls", VALID);
+        store_certificate(&world, "mq-tls", VALID);
         let page = world.run(&["credentials", "show", "prodmq", "-o", "json"]).json();
         let fingerprint =
             page["tls"]["certificate"]["fingerprint"].as_str().unwrap().replace("sha256:", "");
@@ -140,7 +128,7 @@ fn unchanged_release_still_needs_the_login_over_tls() {
         [(r#"{"untested":"proxy_protocol"}"#, 0), (r#"{"failed":"econnrefused"}"#, 1)]
     {
         let world = with_tls(World::installed(), "secret: mq-tls");
-        store(&world, "mq-tls", VALID);
+        store_certificate(&world, "mq-tls", VALID);
         world.object("statefulset.prodmq", &objects::stateful_set(3, &world.digest()));
         world.respond("*tls:log_in", 0, &format!("mqctl {answer}\n"), "");
         let run = world.run(&INSTALL).assert_exit(exit);
@@ -152,7 +140,7 @@ fn unchanged_release_still_needs_the_login_over_tls() {
 #[test]
 fn renewal_keeps_the_authority_and_prints_no_key() {
     let world = with_tls(World::installed(), "generate: true");
-    store(&world, "prodmq-mqctl-tls", VALID);
+    store_certificate(&world, "prodmq-mqctl-tls", VALID);
     let refused = world.run(&RENEW).assert_exit(78);
     refused.assert_unchanged();
     assert!(
@@ -160,7 +148,7 @@ fn renewal_keeps_the_authority_and_prints_no_key() {
         "{refused}"
     );
 
-    store(&world, "prodmq-mqctl-ca", VALID);
+    store_certificate(&world, "prodmq-mqctl-ca", VALID);
     world.respond("helm template *CANARY*", 0, "tls.key: CANARY", "");
     let run = world.run(&RENEW).assert_exit(0);
     assert!(
@@ -179,7 +167,7 @@ fn renewal_keeps_the_authority_and_prints_no_key() {
 #[test]
 fn leaves_no_copy_of_the_authority_in_the_workspace_of_a_pipeline() {
     let world = with_tls(World::installed(), "generate: true");
-    store(&world, "prodmq-mqctl-ca", VALID);
+    store_certificate(&world, "prodmq-mqctl-ca", VALID);
     world.respond("helm template *CANARY*", 0, "tls.key: CANARY", "");
     world.run_with(("CI", "true"), &RENEW).assert_exit(0);
     assert!(!world.path("work/profiles/prodmq.ca.secrets.yaml").exists());
@@ -188,7 +176,7 @@ fn leaves_no_copy_of_the_authority_in_the_workspace_of_a_pipeline() {
 #[test]
 fn lost_authority_comes_back_from_its_copy() {
     let world = with_tls(World::installed(), "generate: true");
-    store(&world, "prodmq-mqctl-ca", VALID);
+    store_certificate(&world, "prodmq-mqctl-ca", VALID);
     world.respond("helm template *CANARY*", 0, "tls.key: CANARY", "");
     world.run(&RENEW).assert_exit(0);
     let copy = std::fs::metadata(world.path("work/profiles/prodmq.ca.secrets.yaml")).unwrap();
@@ -206,14 +194,18 @@ fn lost_authority_comes_back_from_its_copy() {
 
 #[test]
 fn upgrade_renews_a_certificate_that_expires_or_lacks_a_name() {
-    let world = with_tls(upgrade::more_memory(), "generate: true, names: [192.0.2.1]");
-    store(&world, "prodmq-mqctl-ca", VALID);
+    let world = with_tls(wanting_more_memory(), "generate: true, names: [192.0.2.1]");
+    store_certificate(&world, "prodmq-mqctl-ca", VALID);
     let names = "subjectAltName=DNS:prodmq,DNS:prodmq.rabbitmq,DNS:prodmq.rabbitmq.svc,DNS:localhost,\
         DNS:prodmq.rabbitmq.svc.cluster.local,DNS:*.prodmq-headless.rabbitmq.svc.cluster.local";
     for (days, address, is_renewed) in
         [(31, "192.0.2.1", false), (29, "192.0.2.1", true), (31, "192.0.2.2", true)]
     {
-        store(&world, "prodmq-mqctl-tls", &format!("root -700 {days} {names},IP:{address}"));
+        store_certificate(
+            &world,
+            "prodmq-mqctl-tls",
+            &format!("root -700 {days} {names},IP:{address}"),
+        );
         let run = world.run(&["plan", "prodmq"]).assert_exit(0);
         assert_eq!(run.stdout.contains("new certificate"), is_renewed, "{run}");
     }
@@ -221,8 +213,8 @@ fn upgrade_renews_a_certificate_that_expires_or_lacks_a_name() {
 
 #[test]
 fn tls_between_brokers_needs_a_full_shutdown() {
-    let world = with_tls(upgrade::more_memory(), BETWEEN);
-    store(&world, "mq-tls", VALID);
+    let world = with_tls(wanting_more_memory(), BETWEEN);
+    store_certificate(&world, "mq-tls", VALID);
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
@@ -288,7 +280,7 @@ fn warns_about_a_lost_authority_before_the_renewal_is_due() {
     let world = with_tls(World::installed(), "generate: true");
     let names = "DNS:prodmq,DNS:prodmq.rabbitmq,DNS:prodmq.rabbitmq.svc,DNS:prodmq.rabbitmq.svc.cluster.local,\
         DNS:*.prodmq-headless.rabbitmq.svc.cluster.local,DNS:localhost";
-    store(&world, "prodmq-mqctl-tls", &format!("root -1 700 subjectAltName={names}"));
+    store_certificate(&world, "prodmq-mqctl-tls", &format!("root -1 700 subjectAltName={names}"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.output().contains("`prodmq-mqctl-ca` does not exist"), "{run}");
 }

@@ -5,10 +5,10 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use insta::assert_snapshot;
 
-use crate::doctor::probed;
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::terminal::Dialog;
 use crate::harness::objects::PASSWORD;
 use crate::harness::world::{PROFILE, World};
-use crate::init::questions::Talk;
 
 /// An installed release, and a profile whose password comes from a script in the repository. The
 /// script logs each run.
@@ -58,7 +58,7 @@ fn rejects_unapproved_source_commands() {
 
 #[test]
 fn reads_a_release_despite_unapproved_commands() {
-    let world = probed(checkout());
+    let world = with_doctor_probes(checkout());
     for (args, code) in
         [(["status", "prodmq"], 0), (["doctor", "prodmq"], 0), (["logs", "prodmq"], 1)]
     {
@@ -92,7 +92,7 @@ fn runs_source_commands_that_a_pipeline_allows() {
 fn asks_for_approval_once_and_after_each_change() {
     let world = checkout();
     let plan = |answer: Option<&str>| {
-        let mut talk = Talk::begin(&world, &["plan", "prodmq"]);
+        let mut talk = Dialog::begin(&world, &["plan", "prodmq"]);
         if let Some(answer) = answer {
             talk.hear("profiles/prodmq.yaml:4  `credentials.password`  ./password.sh 'a b'");
             talk.answer("unless it changes? [y/N]", answer);

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::plain_helm::text;
 use crate::harness::objects::{PASSWORD, base64};
-use crate::harness::plain_helm::text;
 use crate::harness::world::{SECRETS_FILE, World};
 
 const SHOW: [&str; 3] = ["credentials", "show", "prodmq"];

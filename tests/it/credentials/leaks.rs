@@ -1,9 +1,9 @@
 //! Secrets appear only in the intended standard input, and not in arguments, output, logs or other
 //! files.
 
-use crate::expose::BALANCER;
+use crate::fixtures::assertions::{assert_not_leaked, contains_secret};
+use crate::fixtures::network::LOAD_BALANCER_IP;
 use crate::harness::objects::{COOKIE, PASSWORD, base64};
-use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 /// The lifecycle commands that use secrets, including both an empty and a non-empty plan.
@@ -23,13 +23,13 @@ const LIFE: [&[&str]; 10] = [
 /// Runs all commands with `-vv`, and searches for both secrets after each one.
 fn live(world: &World, environment: (&str, &str), output: &str, may_hold: &[&str]) {
     let mut applied = 0;
-    world.write("balancer", BALANCER);
+    world.write("balancer", LOAD_BALANCER_IP);
     for verb in LIFE {
         let run =
             world.run_with(environment, &[verb, &["-vv", "-o", output]].concat()).assert_exit(0);
         let secrets = secrets_of(world);
         for secret in &secrets {
-            nowhere(secret, &run);
+            assert_not_leaked(secret, &run);
             in_no_file(world, secret, may_hold);
         }
         applied += run
@@ -58,38 +58,11 @@ fn secrets_of(world: &World) -> Vec<String> {
     secrets
 }
 
-/// Returns whether the text contains the secret, either plain or base64-encoded.
-fn shows(text: &str, secret: &str) -> bool {
-    text.contains(secret) || text.contains(base64(secret).trim_end_matches('='))
-}
-
-#[track_caller]
-pub fn nowhere(secret: &str, run: &Transcript) {
-    assert!(!shows(&run.stdout, secret) && !shows(&run.stderr, secret), "shown: {run}");
-    for call in &run.calls {
-        assert!(!call.args.iter().any(|arg| shows(arg, secret)), "in an argument of {call}");
-        // An import renders the chart with the values Helm already has.
-        if call.program == "helm"
-            && call.verb() == "template"
-            && run.line.contains("--from-release")
-        {
-            continue;
-        }
-        let meant = ["create", "apply", "exec"].contains(&call.verb());
-        assert!(meant || !shows(&call.stdin, secret), "fed to {call}");
-        // The stand-in records a function's input in decoded form.
-        assert!(
-            call.function().is_some() || !call.stdin.contains(secret),
-            "fed in plain to {call}"
-        );
-    }
-}
-
 #[track_caller]
 fn in_no_file(world: &World, secret: &str, may_hold: &[&str]) {
     for (file, bytes) in world.files() {
         let text = String::from_utf8_lossy(&bytes);
-        assert!(may_hold.contains(&file.as_str()) || !shows(&text, secret), "in {file}");
+        assert!(may_hold.contains(&file.as_str()) || !contains_secret(&text, secret), "in {file}");
     }
 }
 
@@ -149,11 +122,11 @@ fn hides_secrets_from_a_command() {
 fn hides_secrets_in_errors() {
     let world = World::installed();
     world.secrets_file("ANOTHERCANARYCOOKIE", PASSWORD);
-    nowhere(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(78));
+    assert_not_leaked(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(78));
     let world = World::with_secrets();
     // A server that echoes its input, as an admission webhook might.
     let echo =
         format!("error: bad object {}\nError from server: admission denied", base64(PASSWORD));
     world.respond("kubectl * create * <*Lease*", 1, "", &echo);
-    nowhere(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(1));
+    assert_not_leaked(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(1));
 }

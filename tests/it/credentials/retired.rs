@@ -1,5 +1,7 @@
 //! A stale checkout never brings back a secret that was rotated out.
 
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::all_brokers_waiting;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
@@ -114,11 +116,11 @@ fn a_lost_secret_is_not_restored_from_an_outdated_file() {
 fn a_recovery_does_not_restore_the_secret_from_an_outdated_file() {
     let record = "cluster/secret.prodmq-mqctl-retired";
     let rotated = outdated_after(&[&ROTATE_COOKIE]);
-    let world = crate::recover::trap();
+    let world = all_brokers_waiting();
     std::fs::copy(rotated.path(record), world.path(record)).unwrap();
     world.remove(SECRET);
 
-    let run = world.run(&crate::recover::AUTO).assert_exit(78);
+    let run = world.run(&RECOVER_AUTO).assert_exit(78);
     assert!(run.stderr.contains("is outdated") && !world.path(SECRET).exists(), "{run}");
 }
 

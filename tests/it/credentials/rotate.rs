@@ -2,6 +2,8 @@
 
 use insta::assert_snapshot;
 
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::all_brokers_waiting;
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
 use crate::harness::transcript::Transcript;
@@ -283,9 +285,9 @@ fn recovers_during_an_interrupted_rotation() {
     let rotating = World::installed();
     rotating.write("kill/after", "kubectl * exec *change_password*\n");
     rotating.run_with_children(&ROTATE);
-    let world = crate::recover::trap();
+    let world = all_brokers_waiting();
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret_in_cluster(&rotating));
-    let run = world.run(&crate::recover::AUTO).assert_exit(0);
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
     assert!(
         run.stdout.contains("To finish the password rotation: mqctl credentials rotate prodmq"),
         "{run}"

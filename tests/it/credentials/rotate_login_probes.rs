@@ -3,10 +3,10 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::cluster::stateful_set_with_policy;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{SECRETS_FILE, World};
-use crate::recover::stateful_set;
 
 const ROTATE: [&str; 4] = ["credentials", "rotate", "prodmq", "--yes"];
 const LOGIN: &str =
@@ -17,7 +17,7 @@ fn probe(command: &str) -> Value {
 }
 
 fn probed_by(command: &str) -> Value {
-    let mut set = stateful_set("OrderedReady", false);
+    let mut set = stateful_set_with_policy("OrderedReady", false);
     set["spec"]["template"]["spec"]["containers"][0]["livenessProbe"] = probe(command);
     set["status"]["readyReplicas"] = 3.into();
     set
@@ -26,8 +26,8 @@ fn probed_by(command: &str) -> Value {
 /// A running release whose probes log in.
 fn running(chart: &str, version: &str, more: &str) -> World {
     let world = World::installed();
-    speak(&world, chart, more);
-    world.object("release", &release(version));
+    use_external_chart(&world, chart, more);
+    world.object("release", &external_release(version));
     world.object("statefulset.prodmq", &probed_by(LOGIN));
     world
 }

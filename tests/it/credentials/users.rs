@@ -3,7 +3,8 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::errors::invalid_input::{refused, refused_at_once};
+use crate::fixtures::assertions::{assert_refusal, assert_refusal_without_calls};
+use crate::fixtures::migrations::ready_to_migrate;
 use crate::harness::objects::{self, PODS, base64};
 use crate::harness::world::{PROFILE, World};
 
@@ -115,7 +116,7 @@ fn deletes_only_its_own_users_and_only_with_consent() {
     assert!(
         world.run(&["status", "prodmq"]).stdout.contains("user `orders` is no longer in `users`")
     );
-    assert!(refused(&world.run(&UPGRADE), 64).contains("--confirm prodmq"));
+    assert!(assert_refusal(&world.run(&UPGRADE), 64).contains("--confirm prodmq"));
     let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
     assert!(run.plan_changes()[0].stdin.contains(r#"["orders"]"#), "{run}");
 
@@ -127,7 +128,7 @@ fn deletes_only_its_own_users_and_only_with_consent() {
 
 #[test]
 fn migrate_reports_that_the_new_profile_lacks_the_users() {
-    let world = crate::migrate::leaving();
+    let world = ready_to_migrate();
     let profile = std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
     world.profile("prodmq", &format!("{profile}\n{USERS}"));
     let plan = world
@@ -163,7 +164,7 @@ fn rejects_a_user_of_another_owner() {
         answer(&json!({"problem": {"user": "orders", "kind": "foreign", "detail": "monitoring"}}));
     let world = with_users(World::installed());
     world.respond(QUESTION, 0, &problem, "");
-    assert_snapshot!(refused(&world.run(&UPGRADE), 78), @"
+    assert_snapshot!(assert_refusal(&world.run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: `users`: user `orders` already exists, and mqctl did not create it; nothing was changed
     hint: choose a different name, or allow mqctl to change and delete this user:
@@ -195,11 +196,11 @@ fn rejects_unusable_passwords() {
         ("orders", "x7Gq2Lp", "an administrator's password needs at least 8 characters"),
     ] {
         store(&world, key, password);
-        let output = refused(&world.run(&["install", "prodmq", "--yes"]), 78);
+        let output = assert_refusal(&world.run(&["install", "prodmq", "--yes"]), 78);
         assert!(output.contains(reason), "{output}");
     }
     world.remove("cluster/secret.apps");
-    assert_snapshot!(refused(&world.run(&["install", "prodmq", "--yes"]), 78), @r"
+    assert_snapshot!(assert_refusal(&world.run(&["install", "prodmq", "--yes"]), 78), @r"
     $ mqctl install prodmq --yes   [exit 78]
     error: `users`: Secret `apps` for user `orders` does not exist in namespace `rabbitmq`; nothing was changed
     hint: kubectl --context test --namespace rabbitmq create namespace rabbitmq
@@ -255,7 +256,7 @@ fn rejects_users_of_the_definitions_file() {
         .assert_exit(0);
     world.profile("prodmq", &format!("{PROFILE}{USERS}definitions: d.json\n"));
     world.run(&["check", "--offline", "prodmq"]).assert_exit(65);
-    assert_snapshot!(refused(&world.run(&UPGRADE), 65), @"
+    assert_snapshot!(assert_refusal(&world.run(&UPGRADE), 65), @"
     $ mqctl upgrade prodmq --yes   [exit 65]
     error: profiles/d.json has 2 errors
       1:50  `permissions[0].user`   `orders` is also in the profile's `users`; define it in only one place
@@ -273,7 +274,7 @@ fn reports_all_mistakes_of_users() {
 - orders:canary
 ";
     world.profile("prodmq", &format!("{PROFILE}{USERS}{more}"));
-    let output = refused_at_once(&world.run(&UPGRADE), 65);
+    let output = assert_refusal_without_calls(&world.run(&UPGRADE), 65);
     assert!(!output.contains("canary"), "{output}");
     assert_snapshot!(output, @"
     $ mqctl upgrade prodmq --yes   [exit 65]

@@ -1,10 +1,12 @@
 //! Secrets in variables: passing them to `init`, and using a pipeline's profile without them.
 
-use crate::doctor::probed;
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::ordered_deadlock;
+use crate::fixtures::releases::{PROFILE_FILE, before_init};
 use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::world::{SECRETS_FILE, World};
-use crate::init::{self, FILE, read};
-use crate::recover::{AUTO, deadlock};
 
 const INIT: [&str; 4] = ["init", "prodmq", "--yes", "-vv"];
 const NOTICE: &str = "using the cluster's Secret";
@@ -12,14 +14,14 @@ const NOTICE: &str = "using the cluster's Secret";
 /// Adds sources that this machine doesn't have, and a secrets file that predates them.
 fn on_laptop(world: World) -> World {
     let sources = "credentials: {erlangCookie: {env: COOKIE}, password: {file: none.txt}}";
-    world.write(FILE, &format!("{}{sources}\n", read(&world, FILE)));
+    world.write(PROFILE_FILE, &format!("{}{sources}\n", read_file(&world, PROFILE_FILE)));
     world.secrets_file("OUTDATEDCOOKIE", "outdated-password");
     world
 }
 
 #[test]
 fn reads_and_deploys_with_the_secret_in_the_cluster() {
-    let world = on_laptop(probed(World::installed()));
+    let world = on_laptop(with_doctor_probes(World::installed()));
     for command in [&["status"][..], &["doctor"], &["plan"], &["install", "--yes"]] {
         let run = world.run(&[command, &["prodmq", "-vv"]].concat()).assert_exit(0);
         assert_eq!(run.stderr.matches(NOTICE).count(), 1, "{run}");
@@ -31,12 +33,12 @@ fn reads_and_deploys_with_the_secret_in_the_cluster() {
 
     let shown = world.run(&["credentials", "show", "prodmq", "-o", "json"]).assert_exit(0);
     assert!(shown.json()["profile"]["password"].is_null(), "{shown}");
-    assert!(!read(&world, SECRETS_FILE).contains(PASSWORD));
+    assert!(!read_file(&world, SECRETS_FILE).contains(PASSWORD));
 }
 
 #[test]
 fn recovers_with_the_secret_in_the_cluster() {
-    let run = on_laptop(deadlock()).run(&AUTO).assert_exit(0);
+    let run = on_laptop(ordered_deadlock()).run(&RECOVER_AUTO).assert_exit(0);
     assert!(run.stderr.contains(NOTICE), "{run}");
 }
 
@@ -57,14 +59,16 @@ fn never_replaces_a_missing_variable_with_a_new_secret() {
 #[test]
 fn init_stores_a_given_secret_and_never_replaces_it() {
     for (name, secret) in [("RABBITMQ_COOKIE", COOKIE), ("RABBITMQ_PASSWORD", PASSWORD)] {
-        let world = init::world();
+        let world = before_init();
         let run = world.run_with((name, secret), &INIT).assert_exit(0);
         assert!(run.stderr.contains(&format!("from ${name}")), "{run}");
-        assert!(!run.to_string().contains(secret) && !read(&world, FILE).contains(secret));
+        assert!(
+            !run.to_string().contains(secret) && !read_file(&world, PROFILE_FILE).contains(secret)
+        );
 
         world.run_with((name, secret), &INIT).assert_exit(0);
         world.run_with((name, "another-secret"), &INIT).assert_exit(78).assert_unchanged();
-        assert!(read(&world, SECRETS_FILE).contains(secret));
+        assert!(read_file(&world, SECRETS_FILE).contains(secret));
     }
 }
 
@@ -106,7 +110,7 @@ fn a_first_install_asks_for_both_variables_if_one_is_empty() {
 #[test]
 fn an_empty_variable_never_generates_a_secret() {
     let install = ["install", "prodmq", "--yes"];
-    for (world, command) in [(init::world(), INIT.as_slice()), (World::new(), &install)] {
+    for (world, command) in [(before_init(), INIT.as_slice()), (World::new(), &install)] {
         let run = world.run_with(("RABBITMQ_COOKIE", ""), command).assert_exit(64);
         run.assert_unchanged();
         assert!(run.stderr.contains("`$RABBITMQ_COOKIE` is empty"), "{run}");
@@ -128,7 +132,7 @@ fn a_reinstall_compares_a_variable_with_the_secret() {
             usize::from(!matches),
             "{run}"
         );
-        assert!(!read(&world, SECRETS_FILE).contains(given));
+        assert!(!read_file(&world, SECRETS_FILE).contains(given));
     }
 }
 
@@ -144,6 +148,6 @@ fn existing_volumes_take_the_variables_once_the_profile_names_them() {
     install().assert_exit(78).assert_unchanged();
 
     let setting = "credentials: {password: {env: RABBITMQ_PASSWORD}}";
-    world.write(FILE, &format!("{}{setting}\n", read(&world, FILE)));
+    world.write(PROFILE_FILE, &format!("{}{setting}\n", read_file(&world, PROFILE_FILE)));
     install().assert_exit(0);
 }

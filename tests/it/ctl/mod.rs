@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use crate::fixtures::releases::unmanaged_release;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
@@ -27,7 +28,7 @@ fn passes_input_output_and_exit_code() {
 
 #[test]
 fn needs_no_profile() {
-    let run = ctl(&crate::discovery::running(), "-- status").assert_exit(0);
+    let run = ctl(&unmanaged_release(), "-- status").assert_exit(0);
     assert!(run.calls.last().unwrap().fits("kubectl * exec * rabbitmqctl status"));
 }
 

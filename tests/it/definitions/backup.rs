@@ -5,9 +5,10 @@ use std::fs;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{HASH, imported};
+use super::HASH;
+use crate::fixtures::assertions::imported_definitions;
+use crate::fixtures::queues::{LIST_QUEUES, queue_listing, queue_with_members};
 use crate::harness::world::{PROFILE, World};
-use crate::lifecycle::restart::{QUEUES, answer, queue};
 
 const EXPORT: [&str; 5] = ["definitions", "export", "prodmq", "--file", "b.json"];
 const IMPORT: [&str; 6] = ["definitions", "import", "prodmq", "--file", "b.json", "--yes"];
@@ -73,12 +74,15 @@ fn export_is_private_sorted_and_complete_or_absent() {
 #[test]
 fn export_names_the_queues_that_it_lacks() {
     let world = with_brokers(&backup());
-    let queues = [queue("orders", "classic", &[2], &[]), queue("mails", "classic", &[2], &[])];
-    world.respond(QUEUES, 0, &answer(&[0, 1], &queues), "");
+    let queues = [
+        queue_with_members("orders", "classic", &[2], &[]),
+        queue_with_members("mails", "classic", &[2], &[]),
+    ];
+    world.respond(LIST_QUEUES, 0, &queue_listing(&[0, 1], &queues), "");
     assert_snapshot!(world.run(&EXPORT).assert_exit(0).stderr, @"warning: RabbitMQ doesn't export queues that aren't running, so redeclare them and their bindings after an import: queue `/ mails`");
 
     let world = with_brokers(&backup());
-    world.respond(QUEUES, 1, "", "Error: timeout");
+    world.respond(LIST_QUEUES, 1, "", "Error: timeout");
     assert_snapshot!(world.run(&[&EXPORT[..], &["-o", "json"]].concat()).assert_exit(0).json()["warning"], @r#""could not check whether stopped queues are missing from the export: timeout""#);
 }
 
@@ -86,7 +90,7 @@ fn export_names_the_queues_that_it_lacks() {
 fn import_tries_again_if_a_broker_has_started_meanwhile() {
     let world = with_brokers(&json!({"vhosts": [{"name": "/"}], "queues": []}));
     world.respond("kubectl * exec *definitions:import", 0, "ok", "");
-    world.respond_once(QUEUES, &answer(&[0], &[]));
+    world.respond_once(LIST_QUEUES, &queue_listing(&[0], &[]));
     let run = world.run(&IMPORT).assert_exit(1);
     assert!(
         run.stderr.contains("retrying for") && run.stderr.contains("not all brokers are running"),
@@ -168,7 +172,7 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
        0.0s Imported 1 user, 1 policy, 1 queue, 2 bindings
        0.0s Compared the brokers with the file
     "#);
-    let sent: Value = serde_json::from_str(&imported(&run)[0]).unwrap();
+    let sent: Value = serde_json::from_str(&imported_definitions(&run)[0]).unwrap();
     assert_eq!(sent["users"], json!([backup()["users"][0]]));
     world.run(&IMPORT).assert_exit(0).assert_unchanged();
 }
@@ -225,7 +229,7 @@ fn lists_of_pairs_become_objects() {
 
     world.write("work/b.json", &pairs.to_string());
     world.answer_once("*definitions:export*", &json!({"parameters": [], "global_parameters": []}));
-    assert_eq!(imported(&world.run(&IMPORT).assert_exit(0)), [objects.to_string()]);
+    assert_eq!(imported_definitions(&world.run(&IMPORT).assert_exit(0)), [objects.to_string()]);
 }
 
 #[test]
@@ -292,7 +296,7 @@ fn import_keeps_the_users_of_the_profile() {
     );
     let run = world.run(&IMPORT).assert_exit(0);
     assert!(run.stderr.contains("so mqctl will keep the existing user `shop`"), "{run}");
-    let sent: Value = serde_json::from_str(&imported(&run).concat()).unwrap();
+    let sent: Value = serde_json::from_str(&imported_definitions(&run).concat()).unwrap();
     assert_eq!(sent["users"], json!([user("clerk", &[])]));
 }
 
@@ -335,7 +339,7 @@ fn import_repeats_transient_refusals_until_the_timeout() {
         fail(&world, "*definitions:import", 2, reason);
         let run = world.run(&IMPORT).assert_exit(0);
         assert_eq!(
-            (imported(&run).len(), run.stderr.matches("retrying for").count()),
+            (imported_definitions(&run).len(), run.stderr.matches("retrying for").count()),
             (3, 1),
             "{run}"
         );
@@ -361,7 +365,7 @@ fn import_sends_skipped_entries_again() {
     for _ in 0..2 {
         world.answer_once("*definitions:export", &without_orders);
     }
-    let sent = imported(&world.run(&IMPORT).assert_exit(0));
+    let sent = imported_definitions(&world.run(&IMPORT).assert_exit(0));
     assert!(sent.len() == 2 && sent[1].contains("orders") && !sent[1].contains("idle"), "{sent:?}");
 }
 

@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::definitions::imported;
+use crate::fixtures::assertions::imported_definitions;
 use crate::harness::world::{PROFILE, World};
 
 const HASH: &str = "AQIDBENfDlUEy57NkRJitccUlRrNqUkZilROOL3xpJdEUTcO";
@@ -61,7 +61,7 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
     // The broker has none of it before the import, and all of it after.
     world.object("definitions.json", &there);
     let run = world.run(&["upgrade", "prodmq", "--yes"]);
-    let imported = imported(&run).remove(0);
+    let imported = imported_definitions(&run).remove(0);
     assert!(imported.contains("reports") && imported.contains("limit"), "{imported}");
     assert!(
         !imported.contains("clerk") && !imported.contains("letters"),

@@ -4,10 +4,13 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::errors::invalid_input::refused;
-use crate::expose::with_profile;
+use crate::fixtures::assertions::assert_refusal;
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::charts::rendered_manifest;
+use crate::fixtures::commands::MIGRATE;
+use crate::fixtures::migrations::ready_to_migrate;
+use crate::fixtures::network::with_expose;
 use crate::harness::world::{PROFILE, World};
-use crate::migrate::{MOVE, leaving};
 
 /// Password hashes for `shop`/`shop` (SHA-256) and `guest`/`guest` (SHA-512).
 const SHOP: &str = "AQIDBM8Wg1UERZdnaus55yahs7LtsGffyR9MnCFtTHSzKftc";
@@ -28,7 +31,7 @@ fn checked(definitions: &Value, more: &str, code: i32) -> String {
     let world = defined(definitions, more);
     let said = world.run(&["check", "--offline", "prodmq"]).assert_exit(code).output();
     if code == 65 {
-        let planned = refused(&world.run(&["plan", "prodmq"]), 65);
+        let planned = assert_refusal(&world.run(&["plan", "prodmq"]), 65);
         let error = |text: &str| {
             text.lines().skip_while(|line| !line.starts_with("error: ")).take(2).collect::<String>()
         };
@@ -194,25 +197,28 @@ fn opened(world: &World, names: &[&str]) {
 fn refuses_to_expose_users_with_default_passwords() {
     let world = World::installed();
     opened(&world, &["guest", "shop"]);
-    assert_snapshot!(refused(&world.run(&["expose", "prodmq", "--yes"]), 78), @"
+    assert_snapshot!(assert_refusal(&world.run(&["expose", "prodmq", "--yes"]), 78), @"
     $ mqctl expose prodmq --yes   [exit 78]
     error: anyone can log in to `prodmq` as `guest`, `shop`: the password is the username or a well-known default; nothing was changed
     hint: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
     ");
-    let world = with_profile(world, "{}");
+    let world = with_expose(world, "{}");
     for verb in ["install", "upgrade", "plan"] {
-        assert!(refused(&world.run(&[verb, "prodmq"]), 78).contains("anyone can log in"), "{verb}");
+        assert!(
+            assert_refusal(&world.run(&[verb, "prodmq"]), 78).contains("anyone can log in"),
+            "{verb}"
+        );
     }
-    let world = crate::doctor::probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     opened(&world, &["bob"]);
     world.profile("prodmq", &format!("{PROFILE}values: {{service: {{type: NodePort}}}}\n"));
-    let deployed = crate::plan::lint::manifest("builtin");
+    let deployed = rendered_manifest("builtin");
     world.write("cluster/manifest", &deployed);
     world.object(
         "next",
         &json!({"manifest": deployed.replace("type: ClusterIP", "type: NodePort")}),
     );
-    let refusal = refused(&world.run(&["upgrade", "prodmq", "--yes"]), 78);
+    let refusal = assert_refusal(&world.run(&["upgrade", "prodmq", "--yes"]), 78);
     assert!(
         refusal.contains("anyone can log in"),
         "the chart's own Service opens the network: {refusal}"
@@ -221,11 +227,14 @@ fn refuses_to_expose_users_with_default_passwords() {
 
 #[test]
 fn refuses_to_migrate_users_with_default_passwords() {
-    let world = leaving();
+    let world = ready_to_migrate();
     opened(&world, &["guest", "shop"]);
-    assert!(refused(&world.run(&MOVE), 78).contains("as `shop`: "), "guest stays behind anyway");
+    assert!(
+        assert_refusal(&world.run(&MIGRATE), 78).contains("as `shop`: "),
+        "guest stays behind anyway"
+    );
     opened(&world, &["guest"]);
-    world.run(&MOVE).assert_exit(0);
+    world.run(&MIGRATE).assert_exit(0);
 }
 
 #[test]

@@ -9,11 +9,11 @@ pub mod sync;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::errors::invalid_input::refused;
+use crate::fixtures::assertions::{assert_refusal, imported_definitions};
+use crate::fixtures::commands::MIGRATE;
+use crate::fixtures::migrations::ready_to_migrate;
 use crate::harness::abbreviations::abbreviate;
-use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::migrate::{MOVE, leaving};
 
 const FILE: &str = "work/profiles/prodmq.definitions.json";
 const HASH: &str = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
@@ -38,12 +38,6 @@ fn exports(world: &World, queues: &str) {
         r#"{{"vhosts": [{{"name": "/"}}], "users": [{{"name": "shop", "password_hash": "{HASH}"}}], "queues": [{queues}]}}"#
     );
     world.write("cluster/definitions.json", &text);
-}
-
-/// Returns the definitions that the broker received.
-pub fn imported(run: &Transcript) -> Vec<String> {
-    let imports = run.calls.iter().filter(|call| call.fits("*definitions:import"));
-    imports.map(|call| call.input()["definitions"].to_string()).collect()
 }
 
 #[test]
@@ -75,7 +69,7 @@ fn imports_definitions_on_the_first_install_only() {
        0.0s The cluster is healthy, and `user` can log in
        0.0s The release matches the profile
     ");
-    let imported = imported(&run);
+    let imported = imported_definitions(&run);
     assert_eq!(imported.len(), 1, "{run}");
     assert!(imported[0].contains("orders") && imported[0].contains(HASH), "{}", imported[0]);
     assert!(
@@ -114,15 +108,15 @@ fn retries_an_incomplete_import() {
 fn rejects_an_invalid_file_before_any_change() {
     let world = world();
     world.write(FILE, "{\n  \"queues\": [{\"name\": \"orders\"}]}");
-    let said = refused(&world.run(&INSTALL), 65);
+    let said = assert_refusal(&world.run(&INSTALL), 65);
     assert_snapshot!(said, @"
     $ mqctl install prodmq --yes   [exit 65]
     error: profiles/prodmq.definitions.json has 1 error
       2:14  `queues[0].vhost`   expected a virtual host; export the whole broker, not one virtual host
     ");
     std::fs::remove_file(world.path(FILE)).unwrap();
-    assert!(refused(&world.run(&INSTALL), 65).contains("file not found"));
-    assert_snapshot!(refused(&world.run(&["check", "--offline", "prodmq"]), 65), @"
+    assert!(assert_refusal(&world.run(&INSTALL), 65).contains("file not found"));
+    assert_snapshot!(assert_refusal(&world.run(&["check", "--offline", "prodmq"]), 65), @"
     $ mqctl check --offline prodmq   [exit 65]
     error: `definitions`: `profiles/prodmq.definitions.json`: file not found
     hint: mqctl definitions export NAME --file FILE
@@ -153,7 +147,7 @@ fn quotes_the_reason_of_the_broker_and_retries_the_import() {
     Steps not run: Test the login, Verify the release
     ");
     assert_eq!(
-        imported(&world.run(&INSTALL).assert_exit(0)).len(),
+        imported_definitions(&world.run(&INSTALL).assert_exit(0)).len(),
         1,
         "the boot was not noted yet"
     );
@@ -245,7 +239,7 @@ fn skips_exclusive_queues_and_cluster_identity() {
     }
     let run = world.run(&INSTALL).assert_exit(0);
     assert!(run.stderr.contains("1 exchange, 1 queue, 2 bindings; 11 skipped"), "{run}");
-    let imported = imported(&run).remove(0);
+    let imported = imported_definitions(&run).remove(0);
     for name in [
         "amq.gen-1",
         "screen-17",
@@ -264,7 +258,7 @@ fn skips_exclusive_queues_and_cluster_identity() {
 
 #[test]
 fn migration_skips_identity_and_exclusive_queues() {
-    let world = leaving();
+    let world = ready_to_migrate();
     let queue = |name: &str, durable: bool| json!({"name": name, "vhost": "/", "type": "classic", "durable": durable});
     let exported = json!({
         "users": [{"name": "user"}], "global_parameters": [{"name": "internal_cluster_id", "value": "old-id"}],
@@ -272,8 +266,8 @@ fn migration_skips_identity_and_exclusive_queues() {
         "bindings": [{"vhost": "/", "source": "amq.fanout", "destination_type": "queue", "destination": "amq.gen-1", "routing_key": ""}],
     });
     world.object("definitions.json", &exported);
-    let run = world.run(&MOVE).assert_exit(0);
-    let imported = imported(&run).remove(0);
+    let run = world.run(&MIGRATE).assert_exit(0);
+    let imported = imported_definitions(&run).remove(0);
     assert!(
         imported.contains("bills") && !imported.contains("old-id") && !imported.contains("amq.gen"),
         "{imported}"

@@ -3,24 +3,20 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{HASH, imported};
+use super::HASH;
+use crate::fixtures::assertions::imported_definitions;
+use crate::fixtures::queues::{
+    COUNT_QUEUES, counted_queue, declared_definitions, queue_definition, queue_listing,
+    with_definitions_file,
+};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::lifecycle::restart::{COUNTS, answer, counted};
 
 const SYNC: [&str; 4] = ["definitions", "sync", "prodmq", "--yes"];
 const PRUNE: [&str; 5] = ["definitions", "sync", "prodmq", "--yes", "--prune"];
 
-fn queue(vhost: &str, name: &str) -> Value {
-    json!({"vhost": vhost, "name": name, "durable": true})
-}
-
 fn permission(vhost: &str, user: &str, pattern: &str) -> Value {
     json!({"vhost": vhost, "user": user, "configure": pattern, "write": pattern, "read": pattern})
-}
-
-fn declared() -> Value {
-    json!({"queues": [queue("/", "orders")]})
 }
 
 /// Most of these entries belong to the profile, to RabbitMQ or to clients.
@@ -35,57 +31,31 @@ fn existing() -> Value {
         "global_parameters": [{"name": "cluster_name", "value": "c"}, {"name": "cluster_tags", "value": []}],
         "exchanges": [{"vhost": "/", "name": "replies", "durable": true, "auto_delete": true}],
         "queues": [
-            queue("/", "orders"), queue("old", "mails"), queue("/", "amq.gen-1"), queue("/", "mqtt-subscription-aqos1"),
+            queue_definition("/", "orders"), queue_definition("old", "mails"), queue_definition("/", "amq.gen-1"), queue_definition("/", "mqtt-subscription-aqos1"),
             {"vhost": "/", "name": "session", "durable": true, "arguments": {"x-expires": 1000}},
         ],
         "bindings": [binding("orders"), binding("amq.gen-1"), binding("mqtt-subscription-aqos1"), binding("exclusive")],
     })
 }
 
-fn with_file(file: &Value, existing: &Value) -> World {
-    let world = World::installed();
-    world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
-    world.write("work/profiles/d.json", &file.to_string());
-    world.object("definitions.json", existing);
-    world
-}
-
 /// `counts` holds the message and consumer counts for the queue that isn't in the file.
 fn with_surplus(counts: &Value) -> World {
-    let world = with_file(&declared(), &existing());
+    let world = with_definitions_file(&declared_definitions(), &existing());
     let queues = [counted_in("old", "mails", counts)];
     let cluster = json!({"brokers": [], "running": [], "silent": [], "stoppedVhosts": [], "queues": queues,
         "vhostsWithExclusiveQueues": ["busy"]});
-    world.answer(COUNTS, &cluster);
-    world
-}
-
-/// The brokers have a non-empty queue that isn't in the file.
-pub fn with_removed_queue() -> World {
-    let world =
-        with_file(&declared(), &json!({"queues": [queue("/", "orders"), queue("/", "mails")]}));
-    answer_counts(&world, 3);
+    world.answer(COUNT_QUEUES, &cluster);
     world
 }
 
 /// `counts` holds the message and consumer counts, or null.
 fn counted_in(vhost: &str, name: &str, counts: &Value) -> Value {
-    let mut queue = counted(name, "classic", counts[0].as_u64());
+    let mut queue = counted_queue(name, "classic", counts[0].as_u64());
     queue["vhost"] = vhost.into();
     if let Some(consumers) = counts.get(1) {
         queue["counts"]["consumers"] = consumers.clone();
     }
     queue
-}
-
-/// The queue `mails` has this many messages.
-pub fn answer_counts(world: &World, messages: u64) {
-    world.respond(
-        COUNTS,
-        0,
-        &answer(&[0, 1, 2], &[counted("mails", "classic", Some(messages))]),
-        "",
-    );
 }
 
 #[test]
@@ -120,7 +90,7 @@ fn prune_names_each_entry_and_keeps_what_has_another_owner() {
         run.stderr.contains("the brokers still have virtual host `old`, user `clerk`"),
         "{run}"
     );
-    world.object("definitions.json", &declared());
+    world.object("definitions.json", &declared_definitions());
     world.answer_once("*definitions:export", &existing());
     assert!(world.run(&confirmed).assert_exit(0).stderr.contains("Deleted 1 virtual host, 1 user"));
 }
@@ -132,10 +102,15 @@ fn prune_keeps_a_protected_virtual_host_with_its_entries() {
         "vhosts": [vhost("archive"), vhost("shop")],
         "users": [{"name": "archive", "password_hash": HASH, "tags": []}],
         "permissions": [permission("archive", "archive", ".*")],
-        "queues": [queue("archive", "mails"), queue("shop", "mails")],
+        "queues": [queue_definition("archive", "mails"), queue_definition("shop", "mails")],
     });
-    let world = with_file(&json!({"vhosts": [vhost("shop")]}), &existing);
-    world.respond(COUNTS, 0, &answer(&[0], &[counted_in("shop", "mails", &json!([0, 0]))]), "");
+    let world = with_definitions_file(&json!({"vhosts": [vhost("shop")]}), &existing);
+    world.respond(
+        COUNT_QUEUES,
+        0,
+        &queue_listing(&[0], &[counted_in("shop", "mails", &json!([0, 0]))]),
+        "",
+    );
     let plan = world.run(&["definitions", "sync", "prodmq", "--prune", "--dry-run"]).stdout;
     assert!(
         plan.contains(
@@ -177,7 +152,7 @@ fn prune_needs_the_name_of_the_release_unless_a_queue_is_certainly_empty() {
 
 #[test]
 fn unread_definitions_are_a_warning_and_stop_prune() {
-    let world = with_file(&declared(), &existing());
+    let world = with_definitions_file(&declared_definitions(), &existing());
     world.truncate_output("*definitions:export*");
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(
@@ -203,10 +178,10 @@ fn never_restricts_the_user_of_the_profile() {
     };
     let mut before = with([".*", ".*", ""]);
     before["permissions"].as_array_mut().unwrap().pop();
-    let world = with_file(&with(["", "", "^a"]), &with([".*", ".*", "^a"]));
+    let world = with_definitions_file(&with(["", "", "^a"]), &with([".*", ".*", "^a"]));
     world.answer_once("*definitions:export*", &before);
     let run = world.run(&SYNC).assert_exit(0);
-    let sent: Value = serde_json::from_str(&imported(&run)[0]).unwrap();
+    let sent: Value = serde_json::from_str(&imported_definitions(&run)[0]).unwrap();
     assert_eq!(sent["permissions"], json!([permission("new", "user", "^a")]));
     for warning in [
         "mqctl will keep the existing permission `shop user`",
@@ -227,7 +202,7 @@ fn policy(name: &str, priority: u32, definition: &Value) -> Value {
 /// Returns the declared queue together with these entries.
 fn declared_with(entries: &Value) -> Value {
     let mut definitions = entries.clone();
-    definitions["queues"] = declared()["queues"].clone();
+    definitions["queues"] = declared_definitions()["queues"].clone();
     for kind in [
         "users",
         "permissions",
@@ -274,7 +249,7 @@ fn pruning_what_clients_may_use_needs_the_name_of_the_release() {
         ),
         (json!({"parameters": [shovel]}), "will stop moving messages"),
     ] {
-        let world = with_file(&declared(), &declared_with(&entries));
+        let world = with_definitions_file(&declared_definitions(), &declared_with(&entries));
         connect(&world, "clerk");
         assert_needs_name(&world, &PRUNE, reason);
         assert_needs_name(&world, &["upgrade", "prodmq", "--prune", "--yes"], reason);
@@ -284,12 +259,12 @@ fn pruning_what_clients_may_use_needs_the_name_of_the_release() {
 #[test]
 fn a_user_counts_as_unused_only_if_the_broker_says_so() {
     let existing = declared_with(&json!({"users": [user("clerk", &[])]}));
-    let world = with_file(&declared(), &existing);
+    let world = with_definitions_file(&declared_definitions(), &existing);
     connect(&world, "another");
     let plan = world.run(&["plan", "prodmq", "--prune"]).assert_exit(0).stdout;
     assert!(plan.contains("Delete definitions") && !plan.contains("DESTRUCTIVE"), "{plan}");
 
-    let world = with_file(&declared(), &existing);
+    let world = with_definitions_file(&declared_definitions(), &existing);
     world.respond("*clients:list", 1, "", "timeout");
     assert_needs_name(&world, &PRUNE, "- user `clerk`: clients may be connected");
 }
@@ -307,7 +282,7 @@ fn a_policy_that_can_delete_messages_needs_the_name_of_the_release() {
         ),
         (json!({"parameters": [operator]}), "sets max-length 5"),
     ] {
-        let world = with_file(&declared_with(&entries), &declared_with(&json!({})));
+        let world = with_definitions_file(&declared_with(&entries), &declared_with(&json!({})));
         assert_needs_name(&world, &SYNC, reason);
         assert_needs_name(&world, &["upgrade", "prodmq", "--yes"], reason);
         assert_needs_name(
@@ -325,7 +300,7 @@ fn displacing_a_policy_that_keeps_messages_needs_the_name_of_the_release() {
         policy("plain", 9, &json!({"queue-version": 2})),
     );
     let existing = declared_with(&json!({"policies": [ttl, plain]}));
-    let world = with_file(&declared_with(&json!({"policies": [ttl]})), &existing);
+    let world = with_definitions_file(&declared_with(&json!({"policies": [ttl]})), &existing);
     assert_needs_name(
         &world,
         &PRUNE,
@@ -335,7 +310,7 @@ fn displacing_a_policy_that_keeps_messages_needs_the_name_of_the_release() {
     let existing = declared_with(
         &json!({"policies": [policy("dead", 0, &json!({"dead-letter-exchange": "dead"}))]}),
     );
-    let world = with_file(&declared_with(&json!({"policies": [plain]})), &existing);
+    let world = with_definitions_file(&declared_with(&json!({"policies": [plain]})), &existing);
     assert_needs_name(
         &world,
         &SYNC,
@@ -350,7 +325,7 @@ fn restricting_a_connected_user_needs_the_name_of_the_release() {
             &json!({"users": [user("clerk", &[])], "permissions": [permission("/", "clerk", pattern)]}),
         )
     };
-    let world = with_file(&with("^a"), &with(".*"));
+    let world = with_definitions_file(&with("^a"), &with(".*"));
     connect(&world, "clerk");
     assert_needs_name(
         &world,
@@ -358,7 +333,7 @@ fn restricting_a_connected_user_needs_the_name_of_the_release() {
         "permission `/ clerk` may become more restrictive, and clients are connected",
     );
 
-    let world = with_file(&with(".*"), &with("^a"));
+    let world = with_definitions_file(&with(".*"), &with("^a"));
     connect(&world, "clerk");
     assert!(!world.run(&["plan", "prodmq"]).assert_exit(0).stdout.contains("DESTRUCTIVE"));
 }
@@ -375,7 +350,7 @@ fn every_form_of_the_plan_shows_what_new_users_may_do() {
         r#"+ permission `/ metrics`: configure ".*", write ".*", read ".*""#,
     ];
 
-    let running = with_file(&file, &declared_with(&json!({})));
+    let running = with_definitions_file(&file, &declared_with(&json!({})));
     let new = World::with_secrets();
     new.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
     new.write("work/profiles/d.json", &file.to_string());
@@ -403,7 +378,7 @@ fn every_form_of_the_plan_shows_what_new_users_may_do() {
 fn resumes_after_a_kill_at_any_change() {
     let sync = ["definitions", "sync", "prodmq", "--yes"];
     let lacking = || {
-        let world = with_file(&declared(), &declared());
+        let world = with_definitions_file(&declared_definitions(), &declared_definitions());
         world.answer_once("*definitions:export", &json!({"queues": []}));
         world
     };
@@ -412,7 +387,7 @@ fn resumes_after_a_kill_at_any_change() {
 
 /// Reinstalls a deleted release whose volumes hold the `existing` definitions.
 fn reinstall(file: &Value, existing: &Value) -> Transcript {
-    let world = with_file(file, existing);
+    let world = with_definitions_file(file, existing);
     world.run(&["delete", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
 
     let export = format!("mqctl {file}");
@@ -422,27 +397,31 @@ fn reinstall(file: &Value, existing: &Value) -> Transcript {
 
 #[test]
 fn imports_once_the_brokers_are_up() {
-    let file = json!({"queues": [queue("/", "orders"), queue("/", "invoices")]});
-    let run = reinstall(&file, &declared()).assert_exit(0);
-    let imports = imported(&run).concat();
+    let file =
+        json!({"queues": [queue_definition("/", "orders"), queue_definition("/", "invoices")]});
+    let run = reinstall(&file, &declared_definitions()).assert_exit(0);
+    let imports = imported_definitions(&run).concat();
     assert!(imports.contains("invoices") && !imports.contains("orders"), "{run}");
 
-    assert!(imported(&reinstall(&file, &file).assert_exit(0)).is_empty());
+    assert!(imported_definitions(&reinstall(&file, &file).assert_exit(0)).is_empty());
 }
 
 #[test]
 fn a_late_import_that_can_delete_messages_needs_a_second_run() {
     let policy =
         json!({"vhost": "/", "name": "short", "pattern": ".*", "definition": {"max-length": 1}});
-    let existing = json!({"queues": [queue("/", "orders")], "policies": []});
+    let existing = json!({"queues": [queue_definition("/", "orders")], "policies": []});
     let run = reinstall(&json!({"policies": [policy]}), &existing).assert_exit(78);
-    assert!(imported(&run).is_empty() && run.stderr.contains("import needs confirmation"), "{run}");
+    assert!(
+        imported_definitions(&run).is_empty() && run.stderr.contains("import needs confirmation"),
+        "{run}"
+    );
 }
 
 #[test]
 fn a_queue_that_cannot_be_changed_is_not_a_match() {
-    let mut file = declared();
+    let mut file = declared_definitions();
     file["queues"][0]["arguments"] = json!({"x-max-priority": 5});
-    let run = reinstall(&file, &declared()).assert_exit(0);
+    let run = reinstall(&file, &declared_definitions()).assert_exit(0);
     assert!(run.stderr.contains("Verified the release, except for queue `/ orders`"), "{run}");
 }

@@ -5,7 +5,9 @@ use base64::engine::general_purpose::STANDARD;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{change, running};
+use crate::fixtures::brokers::doctor_probe;
+use crate::fixtures::cluster::edit_object;
+use crate::fixtures::releases::unmanaged_release;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
@@ -27,20 +29,20 @@ fn memory_fix(world: &World) -> String {
 
 /// The brokers assume 16Gi, but their containers are limited to 384Mi.
 fn short_of_memory() -> World {
-    let world = running();
+    let world = unmanaged_release();
     let resources = json!({"limits": {"memory": "384Mi"}, "requests": {"cpu": "250m"}});
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["spec"]["template"]["spec"]["containers"][1]["resources"] = resources.clone();
     });
 
     let limit = regex::Regex::new(r#""memoryLimit":\w+"#).unwrap();
     for pod in PODS {
-        change(&world, &format!("pod.{pod}"), |object| {
+        edit_object(&world, &format!("pod.{pod}"), |object| {
             object["spec"]["containers"][0]["resources"] = resources.clone();
             object["status"]["containerStatuses"][0]["state"]["running"]["startedAt"] =
                 json!("2026-01-01T00:00:00Z");
         });
-        let probe = crate::doctor::probe(pod, true);
+        let probe = doctor_probe(pod, true);
         let probe = limit.replace(&probe, r#""memoryLimit":17179869184"#);
         world.write(&format!("cluster/probe.{pod}"), &probe);
     }
@@ -51,7 +53,7 @@ fn short_of_memory() -> World {
 fn from_helm(template: &str, label: &str, chart: &Value, values: &Value) -> World {
     let world = short_of_memory();
     let mut rendered = Value::Null;
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "prodmq"});
         set["metadata"]["labels"] = json!({"helm.sh/chart": label});
         rendered = set.clone();
@@ -100,7 +102,7 @@ fn manifests_get_a_patch_and_a_file_for_the_setting() {
 #[test]
 fn an_existing_file_is_edited_without_being_printed() {
     let world = short_of_memory();
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         let volume = json!({"name": "conf", "configMap": {"name": "conf"}});
         set["spec"]["template"]["spec"]["volumes"] = json!([volume]);
     });
@@ -170,7 +172,7 @@ fn helm_is_avoided_if_it_would_remove_brokers() {
     let chart = json!({"metadata": about, "values": bitnami_defaults()});
     let world =
         from_helm("rabbitmq/templates/statefulset.yaml", "rabbitmq-16.0.16", &chart, &json!({}));
-    change(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(5));
+    edit_object(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(5));
 
     let fix = memory_fix(&world);
     assert!(fix.contains("kubectl patch") && !fix.contains("--reuse-values"), "{fix}");
@@ -202,7 +204,7 @@ fn helm_is_avoided_if_its_stored_values_can_add_objects() {
 #[test]
 fn git_gets_a_description_and_no_patch() {
     let world = short_of_memory();
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["metadata"]["labels"] = json!({"kustomize.toolkit.fluxcd.io/name": "apps"});
     });
     assert_snapshot!(memory_fix(&world), @"
@@ -215,7 +217,7 @@ fn git_gets_a_description_and_no_patch() {
 #[test]
 fn the_risk_names_data_that_a_new_pod_would_lack() {
     let world = short_of_memory();
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["spec"]["volumeClaimTemplates"] = json!([]);
         set["spec"]["template"]["spec"]["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
     });
@@ -226,11 +228,11 @@ fn the_risk_names_data_that_a_new_pod_would_lack() {
 
 #[test]
 fn warns_of_a_well_known_password_behind_a_node_port() {
-    let world = running();
-    change(&world, "service.prodmq", |service| service["spec"]["type"] = json!("NodePort"));
+    let world = unmanaged_release();
+    edit_object(&world, "service.prodmq", |service| service["spec"]["type"] = json!("NodePort"));
     assert!(!world.run(&["doctor"]).stdout.contains("WEAK-PASSWORD"));
 
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["spec"]["template"]["spec"]["containers"][1]["env"][1]["value"] = json!("admin");
     });
     let page = world.run(&["doctor"]).stdout;
@@ -239,9 +241,9 @@ fn warns_of_a_well_known_password_behind_a_node_port() {
 
 /// A Deployment whose old pod is still running because the new one can't pull its image.
 fn stuck_rollout(volume: &Value) -> String {
-    let world = running();
+    let world = unmanaged_release();
     let mut workload = Value::Null;
-    change(&world, "statefulset.prodmq", |set| workload = set.clone());
+    edit_object(&world, "statefulset.prodmq", |set| workload = set.clone());
     world.remove("cluster/statefulset.prodmq");
 
     workload["kind"] = json!("Deployment");
@@ -278,13 +280,13 @@ fn a_stuck_rollout_keeps_the_name_of_the_pod_with_the_data() {
 /// The StatefulSet recreates the claim, so waiting for it to disappear could take forever.
 #[test]
 fn a_pending_claim_is_deleted_without_waiting() {
-    let world = running();
-    change(&world, "pod.prodmq-2", |pod| {
+    let world = unmanaged_release();
+    edit_object(&world, "pod.prodmq-2", |pod| {
         let message = "pod has unbound immediate PersistentVolumeClaims.";
         pod["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
         pod["status"] = json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": message}]});
     });
-    change(&world, "persistentvolumeclaim.data-prodmq-2", |claim| {
+    edit_object(&world, "persistentvolumeclaim.data-prodmq-2", |claim| {
         claim["spec"] = json!({"storageClassName": "missing"});
         claim["status"] = json!({"phase": "Pending"});
     });
@@ -400,7 +402,7 @@ fn reports_a_service_that_was_deleted_from_the_release() {
 fn advice_never_undoes_a_manual_upgrade() {
     let world = from_chart_named("shop");
     world.remove("cluster/service.extra");
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["metadata"]["generation"] = json!(2);
         set["spec"]["template"]["spec"]["containers"][1]["image"] = json!("rabbitmq:4.4.0");
     });

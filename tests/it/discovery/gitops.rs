@@ -2,30 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::{change, running};
+use crate::fixtures::cluster::edit_object;
+use crate::fixtures::releases::{unmanaged_release, with_flux};
 use crate::harness::world::World;
 
-const KUSTOMIZATION: &str = "kustomizations.kustomize.toolkit.fluxcd.io.apps";
-
 fn of_flux(spec: &Value, annotations: &Value) -> World {
-    with_flux(running(), spec, annotations)
-}
-
-pub fn with_flux(world: World, spec: &Value, annotations: &Value) -> World {
-    change(&world, "statefulset.prodmq", |set| {
-        set["metadata"]["labels"] = json!({
-            "kustomize.toolkit.fluxcd.io/name": "apps",
-            "kustomize.toolkit.fluxcd.io/namespace": "flux-system",
-        });
-    });
-    let metadata = json!({"name": "apps", "namespace": "flux-system", "annotations": annotations});
-    let status = json!({"inventory": {"entries": [{"id": "rabbitmq_prodmq_apps_StatefulSet"}]}});
-    world.object(
-        KUSTOMIZATION,
-        &json!({"kind": "Kustomization", "metadata": metadata, "spec": spec, "status": status}),
-    );
-    world.respond("kubectl * patch kustomizations*", 0, "", "");
-    world
+    with_flux(unmanaged_release(), spec, annotations)
 }
 
 fn plan(world: &World, command: &str) -> String {
@@ -45,15 +27,15 @@ fn a_stop_suspends_flux_until_the_start() {
 #[test]
 fn what_a_person_has_suspended_stays_so() {
     let world = of_flux(&json!({"suspend": true}), &json!({}));
-    change(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(0));
+    edit_object(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(0));
     let start = plan(&world, "start");
     assert!(start.contains("Start 3 brokers") && !start.contains("Flux"), "{start}");
 }
 
 #[test]
 fn warns_of_an_application_in_another_cluster() {
-    let world = running();
-    change(&world, "statefulset.prodmq", |set| {
+    let world = unmanaged_release();
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["metadata"]["annotations"]["argocd.argoproj.io/tracking-id"] =
             json!("shop:apps/StatefulSet:rabbitmq/prodmq");
     });

@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use super::{change, running};
+use crate::fixtures::cluster::edit_object;
+use crate::fixtures::releases::unmanaged_release;
 use crate::harness::objects::{self, PASSWORD, base64};
 
 #[test]
@@ -33,12 +34,12 @@ fn follows_the_pod_template_to_the_password() {
         ),
         ("user.conf", &conf, json!({})),
     ] {
-        let world = running();
+        let world = unmanaged_release();
         let mut secret = objects::named("Secret", "login");
         secret["data"] = json!({key: base64(content)});
         world.object("secret.login", &secret);
 
-        change(&world, "statefulset.prodmq", |set| {
+        edit_object(&world, "statefulset.prodmq", |set| {
             let pod = &mut set["spec"]["template"]["spec"];
             pod["volumes"] = json!([{"name": "login", "secret": {"secretName": "login"}}]);
             pod["containers"][1] = broker;

@@ -1,65 +1,21 @@
 //! Commands on a release that has no profile.
 
 use insta::assert_snapshot;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use crate::fixtures::cluster::{add_workload, edit_object};
+use crate::fixtures::outages::{one_pod_without_image, unmanaged_deadlock};
+use crate::fixtures::releases::{unmanaged_release, without_mqctl};
 use crate::harness::objects::{self, PASSWORD};
 use crate::harness::world::{PROFILE, World};
-use crate::{doctor, recover};
 
 mod fixes;
 pub mod gitops;
 mod login;
 
-pub fn change(world: &World, file: &str, edit: impl FnOnce(&mut Value)) {
-    let text = std::fs::read(world.path(&format!("cluster/{file}"))).unwrap();
-    let mut object = serde_json::from_slice(&text).unwrap();
-    edit(&mut object);
-    world.object(file, &object);
-}
-
-/// Makes the release look like it came from plain manifests, and removes the profiles and Helm from
-/// the machine.
-pub fn without_mqctl(world: World) -> World {
-    change(&world, "statefulset.prodmq", |set| {
-        set["metadata"]["namespace"] = json!("rabbitmq");
-        set["spec"]["serviceName"] = json!("prodmq-headless");
-        set["spec"]["selector"] = json!({"matchLabels": {"role": "bus"}});
-        set["spec"]["template"]["spec"]["containers"] = json!([
-            {"name": "metrics", "image": "example/rabbitmq-exporter:1"},
-            {"name": "rabbitmq", "image": "rabbitmq:4.3.8", "env": [
-                {"name": "RABBITMQ_DEFAULT_USER", "value": "user"},
-                {"name": "RABBITMQ_DEFAULT_PASS", "value": PASSWORD},
-            ], "volumeMounts": [{"name": "data", "mountPath": "/var/lib/rabbitmq"}]},
-        ]);
-    });
-    world.object("service.prodmq", &objects::service(&json!([{"name": "amqp", "port": 5672}])));
-
-    std::fs::remove_dir_all(world.path("work/profiles")).unwrap();
-    world.remove("cluster/secret.prodmq-mqctl-credentials");
-    world.remove("bin/helm");
-    world
-}
-
-pub fn running() -> World {
-    without_mqctl(crate::documentation::states::running())
-}
-
-pub fn after_a_shutdown() -> World {
-    without_mqctl(recover::deadlock())
-}
-
-pub fn add_workload(world: &World, namespace: &str, name: &str, container: &Value) {
-    let set = json!({
-        "kind": "StatefulSet", "metadata": {"name": name, "namespace": namespace},
-        "spec": {"replicas": 1, "template": {"spec": {"containers": [container]}}},
-    });
-    world.object(&format!("statefulset.{name}"), &set);
-}
-
 #[test]
 fn takes_the_only_release_and_writes_no_file() {
-    let world = running();
+    let world = unmanaged_release();
     for image in ["example/rabbitmq-exporter:1", "rabbitmqoperator/cluster-operator:2", "redis:8"] {
         add_workload(&world, "shop", &image[..5], &json!({"name": "main", "image": image}));
     }
@@ -81,7 +37,7 @@ fn takes_the_only_release_and_writes_no_file() {
 
 #[test]
 fn lists_several_releases_and_diagnoses_all() {
-    let world = running();
+    let world = unmanaged_release();
     add_workload(&world, "shop", "bus", &json!({"name": "main", "image": "rabbitmq:4.0.5"}));
     assert_snapshot!(world.run(&["doctor"]).output(), @"
     $ mqctl doctor   [exit 64]
@@ -100,9 +56,9 @@ fn lists_several_releases_and_diagnoses_all() {
 
 #[test]
 fn an_ambiguous_name_leaves_the_choice_to_the_user() {
-    let world = running();
+    let world = unmanaged_release();
     add_workload(&world, "shop", "bus", &json!({"name": "main", "image": "rabbitmq:4.0.5"}));
-    change(&world, "statefulset.bus", |set| {
+    edit_object(&world, "statefulset.bus", |set| {
         set["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "prodmq"});
     });
 
@@ -116,7 +72,7 @@ fn an_ambiguous_name_leaves_the_choice_to_the_user() {
 
 #[test]
 fn a_mistyped_name_leads_to_the_release() {
-    let world = running();
+    let world = unmanaged_release();
     assert_snapshot!(world.run(&["doctor", "prodqm"]).output(), @"
     $ mqctl doctor prodqm   [exit 65]
     error: no profile named `prodqm`; looked for profiles/prodqm.yaml, ~/home/.config/mqctl/profiles/prodqm.yaml
@@ -146,14 +102,14 @@ fn a_mistyped_profile_is_corrected_instead_of_installed() {
 
 #[test]
 fn no_fix_needs_a_profile() {
-    let world = without_mqctl(doctor::without_image());
+    let world = without_mqctl(one_pod_without_image());
     let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
     assert_snapshot!(report["findings"][0]["fix"].as_str().unwrap(), @"kubectl --context test --namespace rabbitmq edit statefulset/prodmq && kubectl --context test --namespace rabbitmq delete pod --ignore-not-found --wait=false prodmq-2   # in the editor, correct the image name and tag; make the same change in its manifests");
 }
 
 #[test]
 fn finds_the_release_while_a_recovery_has_deleted_its_statefulset() {
-    let world = after_a_shutdown();
+    let world = unmanaged_deadlock();
     let recover = ["recover", "--strategy", "auto", "--yes"];
     world.run_killed("kill/after", "kubectl * delete * --cascade=orphan *", &recover);
     assert!(!world.path("cluster/statefulset.prodmq").exists());
@@ -164,15 +120,15 @@ fn finds_the_release_while_a_recovery_has_deleted_its_statefulset() {
 
 #[test]
 fn counts_the_volumes_of_a_cluster_that_was_scaled_down_in_an_outage() {
-    let world = after_a_shutdown();
-    change(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(1));
+    let world = unmanaged_deadlock();
+    edit_object(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(1));
     let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
     assert_eq!(report["nodes"].as_array().unwrap().len(), 3, "{report:#}");
 }
 
 #[test]
 fn a_volume_that_a_scale_down_has_left_is_no_broker() {
-    let world = after_a_shutdown();
+    let world = unmanaged_deadlock();
     world.object("persistentvolumeclaim.data-prodmq-4", &objects::claim("data-prodmq-4"));
     let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
     assert_eq!(report["nodes"].as_array().unwrap().len(), 3, "{report:#}");
@@ -180,8 +136,8 @@ fn a_volume_that_a_scale_down_has_left_is_no_broker() {
 
 #[test]
 fn does_not_delete_pods_whose_address_is_the_node_name() {
-    let world = running();
-    change(&world, "statefulset.prodmq", |set| {
+    let world = unmanaged_release();
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
         set["spec"]["template"]["spec"]["containers"][1]["env"] = json!([
             {"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},

@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
-use crate::doctor::scenarios::{Scenario, recorded};
+use crate::fixtures::recordings::{Scenario, recorded_scenario};
 
 /// Returns the steps of each fix, one per line.
 fn steps(scenario: &Scenario) -> String {
@@ -14,7 +14,7 @@ fn steps(scenario: &Scenario) -> String {
 }
 
 fn with_limits(watermark: u64, disk_limit: u64) -> Scenario {
-    let mut scenario = recorded("memory-and-disk-alarms");
+    let mut scenario = recorded_scenario("memory-and-disk-alarms");
     let limits = format!(r#""watermark":{watermark},"diskLimit":{disk_limit},"diskFree":"#);
     scenario.answers(r#""diskFree":"#, &limits);
     scenario

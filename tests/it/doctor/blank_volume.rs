@@ -6,7 +6,7 @@ use mqctl::diagnosis::doctor::rules;
 use mqctl::error::code::ErrorCode;
 use serde_json::json;
 
-use crate::doctor::scenarios::{Scenario, recorded};
+use crate::fixtures::recordings::{Scenario, recorded_scenario};
 
 const REPLACE: &str = "mqctl recover rmq --strategy replace --broker rmq-2";
 
@@ -24,7 +24,7 @@ fn assert_replaces_the_last_broker(scenario: &Scenario) {
 
 #[test]
 fn replaces_a_member_that_the_chart_holds_back() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     scenario.silent(2);
     scenario.pod(2)["status"] = json!({
         "phase": "Pending",
@@ -39,7 +39,7 @@ fn replaces_a_member_that_the_chart_holds_back() {
 
 #[test]
 fn replaces_a_member_that_times_out_only_if_it_has_never_booted() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     let status = &mut scenario.pod(2)["status"]["containerStatuses"][0];
     status["ready"] = json!(false);
     status["restartCount"] = json!(1);
@@ -57,7 +57,7 @@ fn replaces_a_member_that_times_out_only_if_it_has_never_booted() {
 /// RabbitMQ 3 copies the member list from its peer before it fails.
 #[test]
 fn a_member_that_died_while_it_joined_is_blank_unless_it_has_messages() {
-    let mut scenario = recorded("healthy-mnesia");
+    let mut scenario = recorded_scenario("healthy-mnesia");
     let status = &mut scenario.pod(2)["status"]["containerStatuses"][0];
     status["ready"] = json!(false);
     status["restartCount"] = json!(1);
@@ -77,7 +77,7 @@ fn a_member_that_died_while_it_joined_is_blank_unless_it_has_messages() {
 #[test]
 fn warns_about_an_affected_version_on_another_chart() {
     let is_warned = |version: &str| {
-        let mut scenario = recorded("healthy-khepri");
+        let mut scenario = recorded_scenario("healthy-khepri");
         scenario.answers(r#""version":"4.0.5""#, &format!(r#""version":"{version}""#));
 
         let mut snapshot = scenario.picture();
@@ -94,7 +94,7 @@ fn warns_about_an_affected_version_on_another_chart() {
 
 #[test]
 fn reports_a_virtual_host_whose_messages_a_broker_has_deleted() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     scenario.logs[0] += "\n2026-11-22 14:00:00.153678+00:00 [warning] <0.916.0> \
                          Virtual host '/' is gone. Stopping its top level supervisor.";
     assert_eq!(scenario.codes(), [ErrorCode::DataLost]);

@@ -4,14 +4,15 @@ use mqctl::error::code::ErrorCode;
 use serde_json::json;
 
 use crate::doctor::findings::{at, waits};
-use crate::doctor::scenarios::{Scenario, recorded};
-use crate::doctor::{DOCTOR, probed};
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::commands::DOCTOR;
+use crate::fixtures::recordings::{Scenario, recorded_scenario};
 use crate::harness::objects;
 use crate::harness::world::World;
 
 /// A pod's last container crashed with this log.
 pub fn crashed(log: &str) -> Scenario {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     waits(&mut scenario, 2, "CrashLoopBackOff", "back-off 5m0s restarting failed container");
     scenario.pod(2)["status"]["containerStatuses"][0]["restartCount"] = json!(7);
     log.clone_into(&mut scenario.logs[2]);
@@ -42,7 +43,7 @@ fn names_a_denied_feature_and_the_setting_that_permits_it() {
 
 #[test]
 fn reports_clients_that_need_a_denied_feature() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     scenario.logs[0].push_str(
         "\n2026-03-02 09:00:01.1+00:00 [error] <0.900.0> Deprecated features: `transient_nonexcl_queues`: Feature `transient_nonexcl_queues` is deprecated.\
          \n2026-03-02 09:00:01.1+00:00 [error] <0.900.0> By default, this feature is not permitted anymore.",
@@ -57,7 +58,7 @@ fn reports_clients_that_need_a_denied_feature() {
 }
 
 fn with_errors(lines: &[&str]) -> Scenario {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     for line in lines {
         scenario.logs[0] += &format!("\n2026-03-02 09:00:01.1+00:00 [error] <0.900.0> {line}");
     }
@@ -144,7 +145,7 @@ fn quotes_other_startup_errors() {
 /// The fake kubectl prints 400 lines if it is asked for 400, like the real one.
 #[test]
 fn finds_the_cause_thousands_of_lines_before_the_end() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     let mut status = objects::running(false);
     status["containerStatuses"][0]["restartCount"] = 3.into();
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &status));
@@ -163,7 +164,7 @@ fn finds_the_cause_thousands_of_lines_before_the_end() {
 
 /// The API server rejects a pod with this message.
 fn refused(words: &str) -> String {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     scenario.gone(2);
     let message = format!(
         "create Pod rmq-2 in StatefulSet rmq failed error: pods \"rmq-2\" is forbidden: {words}"
@@ -266,7 +267,7 @@ fn names_the_value_for_a_rejected_field() {
 
 #[test]
 fn reports_a_rejected_claim_as_a_rejected_pod() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     scenario.gone(2);
     scenario.without("PersistentVolumeClaim", "data-rmq-2");
     let words = "create Claim data-rmq-2 for Pod rmq-2 in StatefulSet rmq failed error: persistentvolumeclaims \"data-rmq-2\" is forbidden: \
@@ -278,7 +279,7 @@ fn reports_a_rejected_claim_as_a_rejected_pod() {
 
 #[test]
 fn reports_a_container_that_cannot_be_created() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     waits(&mut scenario, 2, "ContainerCreating", "");
     let (created, now) = (at(&scenario, -150), at(&scenario, -5));
     scenario.pod(2)["metadata"]["creationTimestamp"] = json!(created);

@@ -2,7 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::discovery::{self, change};
+use crate::fixtures::brokers::doctor_probe;
+use crate::fixtures::cluster::edit_object;
+use crate::fixtures::releases::unmanaged_release;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
@@ -11,7 +13,7 @@ const CUT_OFF: &str = "up, but unreachable for Pod rabbitmq/app";
 /// Healthy brokers behind a Service with AMQP, management and stream ports. They send stream clients
 /// on to `stream_host`.
 fn serving(stream_host: &str) -> World {
-    let world = discovery::running();
+    let world = unmanaged_release();
     let open = [(5672, "amqp"), (15672, "http"), (5552, "stream")];
     let listeners = json!({
         "open": open.map(|(port, protocol)| json!({"port": port, "protocol": protocol})),
@@ -21,9 +23,11 @@ fn serving(stream_host: &str) -> World {
         format!(r#"asked {{"listeners":{listeners},"applications":[],"serving":{{"vhosts":1}},"#);
 
     for pod in PODS {
-        let probe = super::probe(pod, true).replace("asked {", &facts);
+        let probe = doctor_probe(pod, true).replace("asked {", &facts);
         world.write(&format!("cluster/probe.{pod}"), &probe);
-        change(&world, &format!("pod.{pod}"), |it| it["metadata"]["namespace"] = json!("rabbitmq"));
+        edit_object(&world, &format!("pod.{pod}"), |it| {
+            it["metadata"]["namespace"] = json!("rabbitmq")
+        });
     }
 
     let ports = open.map(|(port, name)| json!({"name": name, "port": port}));
@@ -100,7 +104,7 @@ fn a_client_with_a_clear_path_is_only_mentioned_until_it_connects() {
 #[test]
 fn a_closed_port_is_information_until_a_pod_uses_it() {
     let world = healthy();
-    change(&world, "service.prodmq", |service| {
+    edit_object(&world, "service.prodmq", |service| {
         service["spec"]["ports"].as_array_mut().unwrap().push(json!({"port": 1883}));
     });
     assert_says(&world, &["healthy", "i PORT-MISMATCH"]);
@@ -119,7 +123,7 @@ fn finds_a_port_that_the_service_lacks() {
 #[test]
 fn a_pod_cannot_talk_doctor_into_exposing_a_port() {
     let world = healthy();
-    change(&world, "service.prodmq", |service| {
+    edit_object(&world, "service.prodmq", |service| {
         service["spec"]["type"] = json!("NodePort");
         service["spec"]["ports"].as_array_mut().unwrap().remove(1);
     });
@@ -134,7 +138,7 @@ fn a_connection_from_before_a_policy_proves_nothing() {
     let world = healthy();
     add_client(&world, "amqp://prodmq");
     add_policy(&world, &json!({"role": "bus"}), "Ingress", &json!([]));
-    change(&world, "networkpolicy.strict", |policy| {
+    edit_object(&world, "networkpolicy.strict", |policy| {
         policy["metadata"]["creationTimestamp"] = json!("2026-01-02T00:00:00Z");
     });
 
@@ -146,7 +150,7 @@ fn a_connection_from_before_a_policy_proves_nothing() {
 fn another_cluster_behind_the_service_is_not_cut_off_with_its_messages() {
     let world = healthy();
     add(&world, "Pod", "green-0", &json!({"containers": [{"ports": [{"name": "amqp"}]}]}));
-    change(&world, "pod.green-0", |pod| pod["metadata"]["labels"]["role"] = json!("bus"));
+    edit_object(&world, "pod.green-0", |pod| pod["metadata"]["labels"]["role"] = json!("bus"));
 
     let page = world.run(&["doctor"]).stdout;
     assert!(page.contains("drain the queues") && !page.contains("patch service"), "{page}");
@@ -182,7 +186,7 @@ fn finds_a_policy_that_lets_nobody_in() {
 fn finds_other_pods_behind_the_service() {
     let world = healthy();
     add_client(&world, "amqp://prodmq");
-    change(&world, "pod.app", |pod| pod["metadata"]["labels"]["role"] = json!("bus"));
+    edit_object(&world, "pod.app", |pod| pod["metadata"]["labels"]["role"] = json!("bus"));
     assert_says(&world, &["up, but unreachable", "its selector also matches app"]);
 }
 

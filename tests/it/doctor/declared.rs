@@ -4,13 +4,13 @@ use mqctl::error::code::ErrorCode;
 use serde_json::{Value, json};
 
 use super::findings::{boots, waits};
-use super::scenarios::{Scenario, recorded};
+use crate::fixtures::recordings::{Scenario, recorded_scenario};
 
 const NXDOMAIN: &str = r#"2026-11-22 15:00:00.000000+00:00 [error] <0.1.0> Failed to fetch a list of nodes from Kubernetes API: {failed_connect,[{to_address,{"kubernetes.default",443}},{inet,[inet],nxdomain}]}"#;
 
 /// A healthy release whose brokers also report these facts.
 fn reporting(facts: &Value) -> Scenario {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     for (key, value) in facts.as_object().unwrap() {
         scenario.answers("asked {", &format!("asked {{\"{key}\":{value},"));
     }
@@ -106,13 +106,13 @@ fn an_unresolved_host_matters_only_if_it_is_used() {
 
 #[test]
 fn finds_broken_dns_at_any_moment_of_a_crash_loop() {
-    let mut booting = recorded("healthy-khepri");
+    let mut booting = recorded_scenario("healthy-khepri");
     boots(&mut booting, 2, 20);
     booting.probes[2] = "@@ names\nkubernetes.default.svc cluster 2\n\
         kubernetes.default cluster_formation.k8s.host 2\n@@ end\n"
         .into();
 
-    let mut crashed = recorded("healthy-khepri");
+    let mut crashed = recorded_scenario("healthy-khepri");
     waits(&mut crashed, 2, "CrashLoopBackOff", "");
 
     for mut scenario in [booting, crashed] {
@@ -129,7 +129,7 @@ fn finds_broken_dns_at_any_moment_of_a_crash_loop() {
 #[test]
 fn a_restart_does_not_excuse_an_unresolved_name() {
     for restarts in [0, 3] {
-        let mut scenario = recorded("healthy-khepri");
+        let mut scenario = recorded_scenario("healthy-khepri");
         boots(&mut scenario, 2, 5);
         scenario.pod(2)["metadata"]["creationTimestamp"] = json!("2020-01-01T00:00:00Z");
         scenario.pod(2)["status"]["containerStatuses"][0]["restartCount"] = json!(restarts);
@@ -151,7 +151,7 @@ fn explains_a_silent_boot_from_the_state_of_the_pod() {
         ),
     ];
     for (section, finding) in cases {
-        let mut scenario = recorded("healthy-khepri");
+        let mut scenario = recorded_scenario("healthy-khepri");
         boots(&mut scenario, 2, 20);
         scenario.logs[2].clear();
         scenario.probes[2] = format!("{section}\n@@ vms\n201 7\n200 8\n@@ end\n");

@@ -4,42 +4,13 @@ use insta::assert_snapshot;
 use mqctl::system::timestamp::Timestamp;
 use serde_json::{Value, json};
 
-use super::{impaired, probe, probed};
-use crate::discovery::change;
-use crate::harness::objects::PODS;
+use crate::fixtures::cluster::{edit_object, now_as_rfc3339};
+use crate::fixtures::releases::on_three_nodes;
 use crate::harness::world::World;
-use crate::status::failed_reads::now_as_rfc3339;
-
-/// Each broker has its own node and zone. `orders` has lost its member on `prodmq-0`.
-pub fn on_three_nodes() -> World {
-    let world = probed(World::installed());
-    let mut report = impaired("prodmq", &[0, 1, 2], &[("orders", "quorum", &[0, 1, 2])]);
-    report["queues"][0]["online"].as_array_mut().unwrap().remove(0);
-    report["queues"][0]["leader"] = json!("rabbit@prodmq-1.h");
-    report["dependents"] = json!([{"broker": "rabbit@prodmq-0.h", "isClassic": true, "count": 1, "names": [["/", "thumbs"]]}]);
-
-    for (number, (pod, zone)) in (1..).zip(PODS.into_iter().zip(["a", "b", "c"])) {
-        let node = format!("worker-{number}");
-        let labels = json!({"topology.kubernetes.io/zone": zone});
-        world.object(
-            &format!("node.{node}"),
-            &json!({"kind": "Node", "metadata": {"name": node, "labels": labels}}),
-        );
-        change(&world, &format!("pod.{pod}"), |pod| pod["spec"]["nodeName"] = json!(node));
-
-        let with_report =
-            probe(pod, true).replace("asked {", &format!(r#"asked {{"impaired":{report},"#));
-        world.write(&format!("cluster/probe.{pod}"), &with_report);
-    }
-    change(&world, "answer.prodmq-0", |status| {
-        status["queueReport"] = json!({"total": 35, "impaired": report});
-    });
-    world
-}
 
 fn draining(budgets: &[(&str, Value)]) -> World {
     let world = on_three_nodes();
-    change(&world, "node.worker-2", |node| node["spec"] = json!({"unschedulable": true}));
+    edit_object(&world, "node.worker-2", |node| node["spec"] = json!({"unschedulable": true}));
     for (name, status) in budgets {
         let selector =
             json!({"matchExpressions": [{"key": "role", "operator": "In", "values": ["bus"]}]});
@@ -77,7 +48,7 @@ fn status_says_which_brokers_can_stop() {
 #[test]
 fn no_broker_is_safe_to_stop_while_another_one_stops() {
     let world = on_three_nodes();
-    change(&world, "pod.prodmq-1", |pod| {
+    edit_object(&world, "pod.prodmq-1", |pod| {
         pod["metadata"]["deletionTimestamp"] = json!(now_as_rfc3339());
     });
 
@@ -89,7 +60,9 @@ fn no_broker_is_safe_to_stop_while_another_one_stops() {
 fn status_needs_no_permission_for_nodes_and_never_guesses() {
     let world = on_three_nodes();
     world.respond("kubectl * node/worker-1*", 1, "", "Error from server (Forbidden)");
-    change(&world, "answer.prodmq-0", |status| status["queueReport"]["impaired"] = Value::Null);
+    edit_object(&world, "answer.prodmq-0", |status| {
+        status["queueReport"]["impaired"] = Value::Null
+    });
 
     let broker = world.run(&["status", "prodmq", "-o", "json"]).json()["nodes"][0].take();
     let facts = json!([broker["node"], broker["zone"], broker["safeToStop"]]);
@@ -115,7 +88,7 @@ fn explains_a_hook_that_waits() {
     let terminating_for = |seconds: i64| {
         let world = on_three_nodes();
         let end = Timestamp(Timestamp::read(&now_as_rfc3339()).unwrap().0 + 600 - seconds);
-        change(&world, "pod.prodmq-1", |pod| {
+        edit_object(&world, "pod.prodmq-1", |pod| {
             pod["metadata"]["deletionTimestamp"] = json!(end.to_string());
             pod["metadata"]["deletionGracePeriodSeconds"] = json!(600);
             pod["spec"]["containers"][0]["lifecycle"] =

@@ -5,11 +5,14 @@ use serde_json::json;
 
 use super::causes::crashed;
 use super::findings::{at, boots};
-use super::scenarios::{Scenario, recorded};
-use super::{DOCTOR, without_image};
+use crate::fixtures::brokers::with_pod_prefix;
+use crate::fixtures::cluster::edit_object;
+use crate::fixtures::commands::DOCTOR;
+use crate::fixtures::outages::one_pod_without_image;
+use crate::fixtures::recordings::{Scenario, recorded_scenario};
+use crate::fixtures::releases::healthy_release;
 use crate::harness::objects;
 use crate::harness::world::World;
-use crate::recover::evidence::logged;
 
 const CONNECTION: &str =
     "Error on AMQP connection <0.9.0> (10.0.0.9:4000 -> 10.0.0.1:5672, state: starting):";
@@ -17,7 +20,7 @@ const WRONG_PASSWORD: &str = "PLAIN login refused: user 'shop' - invalid credent
 
 /// A healthy release whose first broker logged this event at each of these many seconds ago.
 fn logging(level: &str, event: &str, ages: &[i64]) -> Scenario {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     for (index, age) in ages.iter().enumerate() {
         let time =
             at(&scenario, -age).replace('T', " ").replace('Z', &format!(".{index:03}+00:00"));
@@ -38,9 +41,9 @@ fn headline(scenario: &Scenario) -> String {
 
 /// Healthy brokers that keep refusing a Deployment's password, and have a warning for later.
 fn refusing_a_worker() -> World {
-    let world = super::healthy();
+    let world = healthy_release();
     world.profile("prodmq", &format!("{}backup: {{repository: /backups}}\n", super::PROFILE));
-    crate::discovery::change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["metadata"]["creationTimestamp"] = json!("2020-01-01T00:00:00Z");
     });
 
@@ -58,7 +61,7 @@ fn refusing_a_worker() -> World {
         let stamp = format!("{} [error] <0.9.0>", time.strftime("%F %T.1+00:00"));
         log += &format!("{stamp} {CONNECTION}\n{stamp} {WRONG_PASSWORD}\n");
     }
-    world.write("cluster/log.prodmq-0", &logged("prodmq-0", &log));
+    world.write("cluster/log.prodmq-0", &with_pod_prefix("prodmq-0", &log));
     world
 }
 
@@ -95,7 +98,10 @@ fn reads_the_refusals_of_a_broker_that_logs_to_a_file() {
     let console = std::fs::read_to_string(world.path("cluster/log.prodmq-0")).unwrap();
     let file = console.replace("[pod/prodmq-0/rabbitmq] ", "");
     world.write("cluster/log-file.prodmq-0", &format!("a line that was cut off\n{file}"));
-    world.write("cluster/log.prodmq-0", &logged("prodmq-0", "  Logs: /var/log/rabbitmq/a.log"));
+    world.write(
+        "cluster/log.prodmq-0",
+        &with_pod_prefix("prodmq-0", "  Logs: /var/log/rabbitmq/a.log"),
+    );
 
     let run = world.run(&DOCTOR).assert_exit(0);
     assert!(run.stdout.contains("up, but refusing Deployment shop/worker"), "{run}");
@@ -104,7 +110,7 @@ fn reads_the_refusals_of_a_broker_that_logs_to_a_file() {
 #[test]
 fn a_secret_that_is_also_the_name_of_a_pod_does_not_hide_its_log() {
     let world = refusing_a_worker();
-    crate::discovery::change(&world, "secret.prodmq-mqctl-credentials", |secret| {
+    edit_object(&world, "secret.prodmq-mqctl-credentials", |secret| {
         secret["data"]["password"] = json!("cHJvZG1xLTA=");
     });
     let run = world.run(&DOCTOR);
@@ -216,7 +222,7 @@ fn a_probe_that_fails_after_the_boot_is_an_error_at_once() {
 
 #[test]
 fn an_observed_cause_comes_before_an_interrupted_recovery() {
-    let world = without_image();
+    let world = one_pod_without_image();
     world.record_recovery("together");
 
     let report = world.run(&["doctor", "prodmq", "-o", "json"]).json();
@@ -225,7 +231,7 @@ fn an_observed_cause_comes_before_an_interrupted_recovery() {
 
 /// One broker that has been silent for minutes, with these feature flags on its volume.
 fn stuck_alone(flags: &str) -> Scenario {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     scenario.replicas = 1;
     scenario.object("StatefulSet", "rmq")["spec"]["replicas"] = json!(1);
     scenario.gone(1);

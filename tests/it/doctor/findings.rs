@@ -3,13 +3,13 @@
 use mqctl::error::code::ErrorCode;
 use serde_json::{Value, json};
 
-use crate::doctor::impaired;
-use crate::doctor::scenarios::{Scenario, recorded};
+use crate::fixtures::brokers::impaired_queues;
+use crate::fixtures::recordings::{Scenario, recorded_scenario};
 
 pub type Change = fn(&mut Scenario);
 
 pub fn changed(name: &str, change: Change) -> Scenario {
-    let mut scenario = recorded(name);
+    let mut scenario = recorded_scenario(name);
     change(&mut scenario);
     scenario
 }
@@ -228,7 +228,7 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
         "healthy-mnesia",
         |s| {
             (0..2).for_each(|n| waits_for_tables(s, n, 200, 3));
-            s.probes[0] = recorded("healthy-mnesia").probes[0]
+            s.probes[0] = recorded_scenario("healthy-mnesia").probes[0]
                 .replace("\"running\":true", "\"running\":false");
             s.gone(2);
             s.without("PersistentVolumeClaim", "data-rmq-2");
@@ -334,14 +334,14 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
     (
         "no member knows a leader",
         "healthy-mnesia",
-        |s| s.queues(&impaired("rmq", &[0, 1, 2], &[("qq", "quorum", &[0, 1, 2])])),
+        |s| s.queues(&impaired_queues("rmq", &[0, 1, 2], &[("qq", "quorum", &[0, 1, 2])])),
         &[ErrorCode::QqLeaderless],
     ),
     (
         "a queue of a node that runs is down",
         "healthy-mnesia",
         |s| {
-            s.queues(&impaired("rmq", &[0, 1, 2], &[("cq2", "classic", &[2])]));
+            s.queues(&impaired_queues("rmq", &[0, 1, 2], &[("cq2", "classic", &[2])]));
         },
         &[ErrorCode::StoppedQ],
     ),
@@ -367,7 +367,7 @@ fn recorded_states_cover_the_other_codes() {
         "refused-feature-flags",
     ]
     .into_iter()
-    .flat_map(|name| recorded(name).codes())
+    .flat_map(|name| recorded_scenario(name).codes())
     .collect();
     for code in [
         ErrorCode::EmptyBroker,
@@ -384,7 +384,7 @@ fn recorded_states_cover_the_other_codes() {
 
 #[test]
 fn lost_metadata_explains_the_crash_of_the_upgraded_broker() {
-    let mut scenario = recorded("metadata-taken-away-by-a-refused-step");
+    let mut scenario = recorded_scenario("metadata-taken-away-by-a-refused-step");
     waits(&mut scenario, 2, "CrashLoopBackOff", "");
     scenario.logs[2] = "\
         2026-11-22 14:50:29.766143+00:00 [error] <0.566.0> Feature flags: `amqp_filter_set_bug`: unsupported; aborting\n\
@@ -398,10 +398,10 @@ fn warns_about_an_unavailable_image_of_running_brokers() {
     let image = |s: &mut Scenario, n: usize| {
         s.pod(n)["spec"]["containers"][0]["image"] = json!("docker.io/bitnami/rabbitmq:3.13.7");
     };
-    let mut cached = recorded("healthy-mnesia");
+    let mut cached = recorded_scenario("healthy-mnesia");
     image(&mut cached, 0);
     assert!(cached.page().contains(" --chart builtin"), "{}", cached.page());
-    let mut gone = recorded("healthy-mnesia");
+    let mut gone = recorded_scenario("healthy-mnesia");
     for n in 0..3 {
         image(&mut gone, n);
         waits(&mut gone, n, "ImagePullBackOff", "Back-off pulling image");
@@ -416,7 +416,7 @@ fn warns_about_an_unavailable_image_of_running_brokers() {
 
 #[test]
 fn a_frozen_image_is_only_advice() {
-    let mut scenario = recorded("healthy-mnesia");
+    let mut scenario = recorded_scenario("healthy-mnesia");
     for n in 0..3 {
         scenario.pod(n)["spec"]["containers"][0]["image"] = json!("bitnamilegacy/rabbitmq:4.0.5");
     }
@@ -435,7 +435,7 @@ fn first_seconds_of_the_wait(store: &str, probe: &str) -> Scenario {
         ),
         _ => ("khepri-orderedready-alone", "starting Ra system: coordination in directory: /x"),
     };
-    let mut scenario = recorded(recording);
+    let mut scenario = recorded_scenario(recording);
     let answer = scenario.probes[0].clone();
     boots(&mut scenario, 0, 8);
     scenario.probes[0] = answer;
@@ -466,13 +466,13 @@ fn names_the_deadlock_of_ordered_pods_at_once() {
 #[test]
 fn prints_the_domain_of_the_cluster_if_the_names_have_another() {
     let search = "search rabbitmq.svc.corp.test svc.corp.test corp.test\n";
-    let mut scenario = recorded("healthy-mnesia");
+    let mut scenario = recorded_scenario("healthy-mnesia");
     boots(&mut scenario, 2, 10);
     scenario.logs[2] =
         "ERROR: epmd error for host rmq-2.rmq-headless.rabbitmq.svc.cluster.local: nxdomain".into();
     assert_eq!(scenario.codes(), [], "the domain is unknown, and the pod is young");
 
-    let mut probed = recorded("healthy-mnesia");
+    let mut probed = recorded_scenario("healthy-mnesia");
     probed.answers("@@ vms", &format!("@@ resolver\n{search}\n@@ vms"));
     boots(&mut probed, 2, 10);
     probed.logs[2].clone_from(&scenario.logs[2]);
@@ -485,7 +485,7 @@ fn prints_the_domain_of_the_cluster_if_the_names_have_another() {
 
 #[test]
 fn accepts_a_log_of_a_crashed_broker_without_a_last_line_break() {
-    let mut scenario = recorded("healthy-mnesia");
+    let mut scenario = recorded_scenario("healthy-mnesia");
     waits(&mut scenario, 2, "CrashLoopBackOff", "");
     let world = scenario.world();
     world.write(
@@ -499,7 +499,7 @@ fn accepts_a_log_of_a_crashed_broker_without_a_last_line_break() {
 
 #[test]
 fn mentions_a_series_that_is_out_of_support() {
-    let mut scenario = recorded("healthy-mnesia");
+    let mut scenario = recorded_scenario("healthy-mnesia");
     assert!(scenario.page().contains("RabbitMQ 4.0 is out of community support"));
 
     scenario.answers("4.0.5", "4.4.1");
@@ -509,7 +509,7 @@ fn mentions_a_series_that_is_out_of_support() {
 #[test]
 fn recognizes_a_broker_that_is_too_old_for_the_operators_startup_probe() {
     for (version, is_too_old) in [("4.2.3", true), ("4.2.4", false)] {
-        let mut scenario = recorded("healthy-mnesia");
+        let mut scenario = recorded_scenario("healthy-mnesia");
         scenario.answers("4.0.5", version);
         scenario.pod(2)["status"]["containerStatuses"][0]["ready"] = json!(false);
         let pod = &mut scenario.object("StatefulSet", "rmq")["spec"]["template"]["spec"];

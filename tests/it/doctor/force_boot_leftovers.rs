@@ -5,7 +5,7 @@ use mqctl::error::code::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::doctor::findings::{boots, changed, killed};
-use crate::doctor::scenarios::Scenario;
+use crate::fixtures::recordings::Scenario;
 use crate::harness::objects;
 use crate::harness::world::World;
 

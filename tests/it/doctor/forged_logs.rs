@@ -4,10 +4,12 @@
 use serde_json::json;
 
 use super::findings::{boots, waits};
-use super::scenarios::{Scenario, recorded};
+use crate::fixtures::brokers::with_pod_prefix;
+use crate::fixtures::commands::COLLECT_EVIDENCE;
+use crate::fixtures::outages::{first_broker_waiting, mnesia_probe};
+use crate::fixtures::recordings::{Scenario, recorded_scenario};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::recover::evidence::{RECOVER, logged, probe, waiting};
 
 /// Messages that a broker, an image or the Erlang VM uses to report its state.
 const MESSAGES: [&str; 12] = [
@@ -79,7 +81,7 @@ fn refused_logins_change_no_finding() {
 
     for state in states {
         let with_log = |log: &str| {
-            let mut scenario = recorded("healthy-mnesia");
+            let mut scenario = recorded_scenario("healthy-mnesia");
             state(&mut scenario);
             log.clone_into(&mut scenario.logs[0]);
             log.clone_into(&mut scenario.previous[0]);
@@ -97,7 +99,7 @@ fn refused_logins_change_no_finding() {
 #[test]
 fn names_of_queues_change_no_finding() {
     let with_queue = |name: &str| {
-        let mut scenario = recorded("healthy-mnesia");
+        let mut scenario = recorded_scenario("healthy-mnesia");
         boots(&mut scenario, 0, 900);
         scenario.logs[0] = format!(
             "2026-11-22 14:50:00.000001+00:00 [info] <0.1.0> Starting RabbitMQ 4.0.5 on Erlang 27.3.4\n\
@@ -114,7 +116,7 @@ fn names_of_queues_change_no_finding() {
 
 #[test]
 fn a_setting_of_a_protocol_is_no_text_from_a_client() {
-    let mut scenario = recorded("healthy-mnesia");
+    let mut scenario = recorded_scenario("healthy-mnesia");
     waits(&mut scenario, 0, "CrashLoopBackOff", "");
     "2026-11-22 14:50:00.000001+00:00 [error] <0.1.0> You've tried to set mqtt.vhost, but there is no such setting.\n\
      2026-11-22 14:50:01.000001+00:00 [error] <0.1.0> BOOT FAILED\n\
@@ -131,7 +133,7 @@ fn a_setting_of_a_protocol_is_no_text_from_a_client() {
 /// The doctor reads the whole log of a broker that is not ready, and keeps only parts of it.
 #[test]
 fn an_excerpt_keeps_no_line_without_the_beginning_of_its_event() {
-    let mut scenario = recorded("healthy-mnesia");
+    let mut scenario = recorded_scenario("healthy-mnesia");
     boots(&mut scenario, 0, 900);
     let name =
         format!("\nWaiting for Mnesia tables for 30000 ms, 2 retries left{}", "\nx".repeat(500));
@@ -144,7 +146,7 @@ fn an_excerpt_keeps_no_line_without_the_beginning_of_its_event() {
 
 /// The brokers crashed in the order 0, 1, 2. `prodmq-0` logged this before it went down.
 fn stopped_in_order(has_old_member_lists: bool, log: &str) -> World {
-    let world = waiting();
+    let world = first_broker_waiting();
     let stops = [("prodmq-0", 1_795_337_600), ("prodmq-1", 1_795_337_650)];
     let crashed = json!({"containerStatuses": [
         {"name": "rabbitmq", "restartCount": 1, "state": {"waiting": {"reason": "CrashLoopBackOff"}}},
@@ -152,11 +154,11 @@ fn stopped_in_order(has_old_member_lists: bool, log: &str) -> World {
 
     for (n, pod) in PODS.into_iter().enumerate() {
         let running = if has_old_member_lists { &PODS[..] } else { &PODS[n..] };
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, running, &stops[..n], ""));
+        world.write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, running, &stops[..n], ""));
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &crashed));
     }
     world.remove("cluster/log.prodmq-0");
-    world.write("cluster/previous.prodmq-0", &logged("prodmq-0", log));
+    world.write("cluster/previous.prodmq-0", &with_pod_prefix("prodmq-0", log));
     world
 }
 
@@ -170,7 +172,7 @@ fn refused_logins_do_not_change_the_newest_broker() {
         let world =
             stopped_in_order(has_old_member_lists, &(log + &forged("prodmq-2", "08:53:11.000001")));
 
-        let run = world.run(&RECOVER).assert_exit(0);
+        let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
         assert!(run.stdout.contains("prodmq-2 (certain)"), "{run}");
     }
 }
@@ -182,11 +184,11 @@ fn refused_logins_do_not_break_a_tie() {
         let world = stopped_in_order(true, "");
         world.write(
             "cluster/probe.prodmq-2",
-            &probe("prodmq-2", &PODS, &[("prodmq-0", 1_795_337_600)], ""),
+            &mnesia_probe("prodmq-2", &PODS, &[("prodmq-0", 1_795_337_600)], ""),
         );
-        world.write("cluster/previous.prodmq-2", &logged("prodmq-2", forged));
+        world.write("cluster/previous.prodmq-2", &with_pod_prefix("prodmq-2", forged));
 
-        let run = world.run(&[&RECOVER[..], &["-o", "json"]].concat()).assert_exit(0);
+        let run = world.run(&[&COLLECT_EVIDENCE[..], &["-o", "json"]].concat()).assert_exit(0);
         assert_eq!(run.json()["evidence"]["confidence"], "tie", "{run}");
     }
 }
@@ -201,10 +203,10 @@ fn a_log_never_overrules_the_volumes() {
     let world = stopped_in_order(true, &stops);
     world.write(
         "cluster/previous.prodmq-2",
-        &logged("prodmq-2", &line("08:54:30", "'rabbit@prodmq-1' up")),
+        &with_pod_prefix("prodmq-2", &line("08:54:30", "'rabbit@prodmq-1' up")),
     );
 
-    let run = world.run(&RECOVER).assert_exit(0);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     assert!(run.stdout.contains("prodmq-2 (certain)"), "{run}");
 }
 

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::causes::crashed;
 use super::known_messages::with_error;
-use super::scenarios::Scenario;
 use super::symptoms::{ended, killed_by_probe};
+use crate::fixtures::recordings::Scenario;
 use crate::harness::world::World;
 
 fn first_finding(scenario: &Scenario) -> Value {

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::doctor::findings::{Change, at, boots, changed, unscheduled, waits, waits_for_tables};
-use crate::doctor::impaired;
+use crate::fixtures::brokers::impaired_queues;
 use crate::harness::objects::foreign_lease;
 
 const HEALTHY: [(&str, &str, Change); 29] = [
@@ -112,11 +112,11 @@ const HEALTHY: [(&str, &str, Change); 29] = [
         let now = at(s, 0);
         s.silent(2);
         s.pod(2)["metadata"]["deletionTimestamp"] = json!(now);
-        s.queues(&impaired("rmq", &[0, 1], &[("cq2", "classic", &[2])]));
+        s.queues(&impaired_queues("rmq", &[0, 1], &[("cq2", "classic", &[2])]));
     }),
     ("a rolling restart: one boots", "healthy-mnesia", |s| {
         boots(s, 1, 15);
-        s.queues(&impaired("rmq", &[0, 2], &[("two", "quorum", &[0, 1])]));
+        s.queues(&impaired_queues("rmq", &[0, 2], &[("two", "quorum", &[0, 1])]));
     }),
     ("a rolling restart: two revisions", "healthy-mnesia", |s| {
         s.object("StatefulSet", "rmq")["status"]["updateRevision"] = json!("rmq-new");

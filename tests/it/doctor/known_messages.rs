@@ -6,16 +6,11 @@ use serde_json::{Value, json};
 
 use super::causes::crashed;
 use super::findings::at;
-use super::scenarios::{Scenario, recorded};
+use crate::fixtures::brokers::{recorded_log, with_pod_prefix};
+use crate::fixtures::recordings::{Scenario, recorded_scenario};
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::recover::evidence::logged;
-
-pub fn log(name: &str) -> String {
-    let file = format!("{}/scenarios/logs/{name}.log", env!("CARGO_MANIFEST_DIR"));
-    std::fs::read_to_string(file).unwrap()
-}
 
 #[test]
 fn names_the_damaged_file() {
@@ -28,7 +23,7 @@ fn names_the_damaged_file() {
         ("cluster-nodes", "cluster_nodes.config"),
         ("feature-flags", "*-feature_flags"),
     ] {
-        let page = crashed(&log(name)).page();
+        let page = crashed(&recorded_log(name)).page();
         let title = page.lines().find(|line| line.contains("× DAMAGED-DATA  rmq-2"));
         assert!(title.is_some_and(|title| title.contains(file)), "{name}: {page}");
     }
@@ -36,7 +31,7 @@ fn names_the_damaged_file() {
 
 /// A healthy release in which one broker logged these lines as a single error a minute ago.
 pub fn with_error(lines: &str) -> Scenario {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     let time = at(&scenario, -60).replace('T', " ").replace('Z', ".1+00:00");
     for line in lines.lines() {
         scenario.logs[0] += &format!("\n{time} [error] <0.9.0> {line}");
@@ -46,8 +41,8 @@ pub fn with_error(lines: &str) -> Scenario {
 
 #[test]
 fn reports_refused_clients_for_ten_minutes() {
-    let mut scenario = recorded("healthy-khepri");
-    scenario.logs[0] = log("refused-clients");
+    let mut scenario = recorded_scenario("healthy-khepri");
+    scenario.logs[0] = recorded_log("refused-clients");
     scenario.now = Timestamp::read("2026-12-28T00:30:00Z").unwrap();
 
     let page = scenario.page();
@@ -90,8 +85,8 @@ fn a_virtual_host_that_runs_again_is_no_finding() {
 
 #[test]
 fn reports_data_that_a_start_has_dropped_unless_peers_have_it() {
-    let mut scenario = recorded("healthy-khepri");
-    scenario.logs[0] += &format!("\n{}", log("dropped-data"));
+    let mut scenario = recorded_scenario("healthy-khepri");
+    scenario.logs[0] += &format!("\n{}", recorded_log("dropped-data"));
     assert_eq!(scenario.codes(), [ErrorCode::DataLost]);
     assert!(scenario.page().contains("a classic queue dropped persistent messages"));
 
@@ -118,7 +113,7 @@ fn install_with_two_starts(log: &str) -> Transcript {
     let world = World::with_secrets();
     world.chart("statefulset.prodmq", &objects::stateful_set(2, "DIGEST"));
     world.chart("pod.prodmq-2", &pod("2026-01-01T00:00:30Z"));
-    world.write("cluster/log.prodmq-2", &logged("prodmq-2", log));
+    world.write("cluster/log.prodmq-2", &with_pod_prefix("prodmq-2", log));
     let first = json!({"kind": "List", "items": [pod("2026-01-01T00:00:00Z")]});
     world.respond_once(
         "kubectl * get pods --selector app.kubernetes.io/instance=prodmq *",
@@ -129,7 +124,7 @@ fn install_with_two_starts(log: &str) -> Transcript {
 
 #[test]
 fn the_second_equal_failure_ends_a_wait() {
-    let run = install_with_two_starts(&log("quorum-wal"));
+    let run = install_with_two_starts(&recorded_log("quorum-wal"));
     let error =
         "`prodmq-2` failed to start twice with the same error: its quorum queue write-ahead log";
     assert!(run.stderr.contains(error) && run.stderr.contains("explain DAMAGED-DATA"), "{run}");

@@ -3,21 +3,23 @@
 use serde_json::json;
 
 use super::unknown_failures::failing;
-use crate::discovery::{self, change};
+use crate::fixtures::brokers::doctor_probe;
+use crate::fixtures::cluster::edit_object;
+use crate::fixtures::releases::{healthy_release, unmanaged_release};
 use crate::harness::objects::{self, PODS};
 
 #[test]
 fn a_password_from_the_definitions_is_changed_there() {
-    let world = discovery::running();
+    let world = unmanaged_release();
     let accounts = json!({
         "count": 1, "nobodyHasPermissions": false, "importsDefinitions": true,
         "declared": {"name": "user", "exists": true, "hasPermissions": true},
     });
     let facts = format!(r#""login":false,"accounts":{accounts},"serving":{{"vhosts":1}}"#);
     for pod in PODS {
-        let probe = super::probe(pod, true).replace(r#""login":true"#, &facts);
+        let probe = doctor_probe(pod, true).replace(r#""login":true"#, &facts);
         world.write(&format!("cluster/probe.{pod}"), &probe);
-        change(&world, &format!("pod.{pod}"), |it| {
+        edit_object(&world, &format!("pod.{pod}"), |it| {
             it["spec"]["volumes"] = json!([{"name": "defs", "configMap": {"name": "defs"}}]);
         });
     }
@@ -40,7 +42,7 @@ fn a_log_directory_gets_a_volume_and_a_writable_root_states_its_risk() {
         ("/etc/rabbitmq/a.conf", "readOnlyRootFilesystem"),
     ] {
         let world = failing(&format!("touch: cannot touch '{path}': Read-only file system"));
-        change(&world, "pod.prodmq-2", |pod| {
+        edit_object(&world, "pod.prodmq-2", |pod| {
             pod["spec"]["containers"][0]["securityContext"] =
                 json!({"readOnlyRootFilesystem": true});
         });
@@ -55,7 +57,7 @@ fn a_log_directory_gets_a_volume_and_a_writable_root_states_its_risk() {
 #[test]
 fn an_empty_cookie_file_is_deleted_from_a_helper_pod() {
     let world = failing("Too short cookie string");
-    change(&world, "pod.prodmq-2", |pod| {
+    edit_object(&world, "pod.prodmq-2", |pod| {
         pod["spec"]["volumes"] =
             json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data-prodmq-2"}}]);
         pod["spec"]["containers"][0]["volumeMounts"] =
@@ -72,7 +74,7 @@ fn an_empty_cookie_file_is_deleted_from_a_helper_pod() {
 
 #[test]
 fn a_purge_that_only_the_journal_knows_of_is_abandoned_first() {
-    let world = super::healthy();
+    let world = healthy_release();
     world.record("operation", &json!("purge"));
 
     let report = world.run(&["doctor", "prodmq", "-o", "json"]).json();

@@ -6,10 +6,11 @@ use mqctl::error::code::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::doctor::findings::{Change, at, boots, changed};
-use crate::doctor::scenarios::Scenario;
-use crate::doctor::{DOCTOR, probed};
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::charts::{with_removed_api, without_removed_apis};
+use crate::fixtures::commands::DOCTOR;
+use crate::fixtures::recordings::Scenario;
 use crate::harness::objects;
-use crate::upgrade::helm_records;
 
 /// Returns a probe that succeeds only after the broker has started.
 fn check(seconds: u32) -> Value {
@@ -263,7 +264,7 @@ fn reports_another_running_operation() {
 /// Needs one more request to the API server, because the record uses a removed API.
 #[test]
 fn reports_a_helm_record_with_a_removed_api() {
-    let world = probed(helm_records::broken("deployed"));
+    let world = with_doctor_probes(with_removed_api("deployed"));
     let run = world.run(&DOCTOR).assert_exit(0);
     run.assert_unchanged();
     let warned: Vec<&str> =
@@ -276,13 +277,13 @@ fn reports_a_helm_record_with_a_removed_api() {
         risk:  `helm uninstall` would fail and leave the release `uninstalling`
     ");
     assert!(!run.calls.iter().any(|call| call.program == "helm"), "{run}");
-    let run = probed(helm_records::broken("uninstalling")).run(&DOCTOR).assert_exit(4);
+    let run = with_doctor_probes(with_removed_api("uninstalling")).run(&DOCTOR).assert_exit(4);
     assert!(run.stdout.contains("× RECORD-API") && !run.stdout.contains("HELM-PENDING"), "{run}");
 }
 
 #[test]
 fn needs_no_more_requests_for_a_valid_record() {
-    let world = probed(helm_records::whole());
+    let world = with_doctor_probes(without_removed_apis());
     let run = world.run(&DOCTOR).assert_exit(0);
     assert!(!run.stdout.contains("RECORD-API") && !run.stdout.contains("OWNERSHIP"), "{run}");
     // If Helm stores its records elsewhere, mqctl asks Helm directly.

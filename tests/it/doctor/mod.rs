@@ -24,81 +24,21 @@ mod unknown_failures;
 
 use insta::assert_snapshot;
 use mqctl::diagnosis::doctor::rules::RULES;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::fixtures::brokers::doctor_probe;
+use crate::fixtures::cluster::now_as_rfc3339;
+use crate::fixtures::commands::DOCTOR;
+use crate::fixtures::outages::one_pod_without_image;
+use crate::fixtures::releases::healthy_release;
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
-pub const DOCTOR: [&str; 2] = ["doctor", "prodmq"];
-
-/// Returns the probe output for a running or waiting 4.3 broker.
-pub fn probe(pod: &str, running: bool) -> String {
-    let node = |pod: &str| format!("rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
-    let mut answer = objects::broker_status(pod);
-    answer["running"] = running.into();
-    answer["login"] = true.into();
-    answer["cookie"] = Value::Null;
-    format!(
-        "\n@@ id\npod={pod} node={} now=1795345200\n\n@@ flags\n[khepri_db].\n\n@@ times\n1795337000 rabbit_serial\n\n\
-        @@ cookie-mode\n600\n\n@@ vms\n900 1\n\n@@ vm\nasked {answer}\n\
-        mqctl {{\"running\":{running},\"khepri\":true,\"version\":\"4.3.8\"}}\n\n@@ end\n",
-        node(pod),
-    )
-}
-
-/// Returns the impaired queues in a three-broker cluster where only `running` are up. Each queue is
-/// given as its name, type and members. None has a leader, and no classic queue is running.
-pub fn impaired(release: &str, running: &[u32], queues: &[(&str, &str, &[u32])]) -> Value {
-    let brokers =
-        |all: &[u32]| all.iter().map(|n| format!("rabbit@{release}-{n}.h")).collect::<Vec<_>>();
-    let queue = |&(name, kind, members): &(&str, &str, &[u32])| {
-        let online: Vec<u32> =
-            members.iter().copied().filter(|n| kind != "classic" && running.contains(n)).collect();
-        json!({"vhost": "/", "name": name, "type": kind, "members": brokers(members), "online": brokers(&online), "joining": []})
-    };
-    let queues: Vec<Value> = queues.iter().map(queue).collect();
-    json!({"brokers": brokers(&[0, 1, 2]), "running": brokers(running), "silent": [], "stoppedVhosts": [], "queues": queues})
-}
-
-fn healthy() -> World {
-    probed(World::installed())
-}
-
-/// Adds probe output for each broker, and a StatefulSet without problems.
-pub fn probed(world: World) -> World {
-    let mut set = objects::stateful_set(3, "d");
-    set["spec"]["podManagementPolicy"] = "Parallel".into();
-    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
-    world.object("statefulset.prodmq", &set);
-    for pod in PODS {
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, true));
-        world.write(
-            &format!("cluster/log.{pod}"),
-            &format!("[pod/{pod}/rabbitmq] Server startup complete\n"),
-        );
-    }
-    world
-}
-
-/// The last pod has no image, so quorum queues with two members have no leader.
-pub fn without_image() -> World {
-    let world = healthy();
-    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
-    world.write("cluster/probe.prodmq-2", "");
-    let queues = format!(
-        "\"login\":true,\"impaired\":{}",
-        impaired("prodmq", &[0, 1], &[("orders", "quorum", &[1, 2])])
-    );
-    let text = probe("prodmq-0", true).replace("\"login\":true", &queues);
-    world.write("cluster/probe.prodmq-0", &text);
-    world
-}
-
 #[test]
 fn needs_three_processes_and_one_per_pod() {
-    let run = healthy().run(&DOCTOR).assert_exit(0);
+    let run = healthy_release().run(&DOCTOR).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(abbreviate(&run), @"
     $ mqctl doctor prodmq   [exit 0]
@@ -119,7 +59,7 @@ fn needs_three_processes_and_one_per_pod() {
 #[test]
 fn reads_the_previous_log_only_of_a_pod_that_is_not_ready() {
     let restarted = |ready: bool| {
-        let world = healthy();
+        let world = healthy_release();
         let mut status = objects::running(ready);
         status["containerStatuses"][0]["restartCount"] = 3.into();
         world.object("pod.prodmq-1", &objects::pod("prodmq-1", &status));
@@ -134,12 +74,11 @@ fn reads_the_previous_log_only_of_a_pod_that_is_not_ready() {
 
 #[test]
 fn reads_the_log_of_a_container_that_ends_during_the_check() {
-    let world = healthy();
+    let world = healthy_release();
     let mut status = objects::running(false);
-    status["containerStatuses"][0]["state"]["running"]["startedAt"] =
-        crate::status::failed_reads::now_as_rfc3339().into();
+    status["containerStatuses"][0]["state"]["running"]["startedAt"] = now_as_rfc3339().into();
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &status));
-    world.write("cluster/probe.prodmq-1", &probe("prodmq-1", false));
+    world.write("cluster/probe.prodmq-1", &doctor_probe("prodmq-1", false));
     world.write("cluster/log.prodmq-1", "");
     let run = world.run(&DOCTOR).assert_exit(4);
     assert!(run.stdout.contains("Next: mqctl doctor prodmq --wait"), "{run}");
@@ -153,7 +92,7 @@ fn reads_the_log_of_a_container_that_ends_during_the_check() {
 
 #[test]
 fn counts_the_checks_only_in_json() {
-    let world = healthy();
+    let world = healthy_release();
     let page = world.run(&DOCTOR).assert_exit(0).stdout;
 
     assert!(page.contains("✓ All checks passed"), "{page}");
@@ -164,7 +103,7 @@ fn counts_the_checks_only_in_json() {
 
 #[test]
 fn shows_the_cause_and_its_consequences() {
-    let run = without_image().run(&DOCTOR).assert_exit(4);
+    let run = one_pod_without_image().run(&DOCTOR).assert_exit(4);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @r#"
     $ mqctl doctor prodmq   [exit 4]
@@ -183,7 +122,7 @@ fn shows_the_cause_and_its_consequences() {
 
 /// The peers are running, but the broker is waiting for them because it can't resolve their names.
 fn without_names() -> World {
-    let world = healthy();
+    let world = healthy_release();
     let address = |pod: &str, ready: bool| {
         let mut status = objects::running(ready);
         status["podIP"] = format!("10.42.0.{}", &pod[7..]).into();
@@ -197,7 +136,10 @@ fn without_names() -> World {
     let host = |pod: &str| format!("{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
     let names =
         format!("@@ names\n{} peer 2\n{} peer 2\n\n@@ end", host("prodmq-0"), host("prodmq-3"));
-    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", false).replace("@@ end", &names));
+    world.write(
+        "cluster/probe.prodmq-2",
+        &doctor_probe("prodmq-2", false).replace("@@ end", &names),
+    );
     world
 }
 
@@ -234,7 +176,8 @@ fn a_peer_that_is_stopping_need_not_resolve() {
 
 #[test]
 fn prints_findings_as_json() {
-    let json = without_image().run(&[&DOCTOR[..], &["-o", "json"]].concat()).assert_exit(4).json();
+    let json =
+        one_pod_without_image().run(&[&DOCTOR[..], &["-o", "json"]].concat()).assert_exit(4).json();
     assert_eq!((&json["kind"], &json["healthy"]), (&"Findings".into(), &false.into()));
     assert_snapshot!(serde_json::to_string_pretty(&json["findings"]).unwrap(), @r#"
     [
@@ -293,13 +236,13 @@ fn prints_findings_as_json() {
 
 #[test]
 fn prints_findings_for_a_pipeline() {
-    let run = without_image().run_with(("GITHUB_ACTIONS", "true"), &DOCTOR).assert_exit(4);
+    let run = one_pod_without_image().run_with(("GITHUB_ACTIONS", "true"), &DOCTOR).assert_exit(4);
     assert_snapshot!(run.stderr, @"::error title=IMG::prodmq-2 cannot pull its image rabbitmq:4.3.8-management; fix: correct the image name and tag, then: mqctl upgrade prodmq");
 }
 
 #[test]
 fn hides_codes_that_were_not_requested() {
-    let world = without_image();
+    let world = one_pod_without_image();
     world.run(&[&DOCTOR[..], &["--only", "SPLIT"]].concat()).assert_exit(0);
     let run = world.run(&[&DOCTOR[..], &["--suppress", "IMG"]].concat()).assert_exit(4);
     assert!(run.stdout.contains("× QQ-LEADERLESS") && !run.stdout.contains("IMG"), "{run}");
@@ -309,7 +252,7 @@ fn hides_codes_that_were_not_requested() {
 
 #[test]
 fn says_that_findings_are_hidden() {
-    let world = without_image();
+    let world = one_pod_without_image();
     for filter in [["--suppress", "IMG"], ["--only", "SPLIT"]] {
         let run = world.run(&[&DOCTOR[..], &filter].concat());
         assert!(run.stdout.contains(" hidden\n"), "{run}");
@@ -319,7 +262,7 @@ fn says_that_findings_are_hidden() {
 
 #[test]
 fn warnings_fail_only_with_strict() {
-    let world = healthy();
+    let world = healthy_release();
     world.profile("prodmq", &format!("{PROFILE}backup: {{repository: /backups}}\n"));
     let text = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
     let mut set: Value = serde_json::from_str(&text).unwrap();
@@ -334,15 +277,16 @@ fn warnings_fail_only_with_strict() {
 
 #[test]
 fn stops_waiting_at_the_timeout_or_when_healthy() {
-    healthy().run(&[&DOCTOR[..], &["--wait"]].concat()).assert_exit(0);
-    let run =
-        without_image().run(&[&DOCTOR[..], &["--wait", "--timeout", "1s"]].concat()).assert_exit(4);
+    healthy_release().run(&[&DOCTOR[..], &["--wait"]].concat()).assert_exit(0);
+    let run = one_pod_without_image()
+        .run(&[&DOCTOR[..], &["--wait", "--timeout", "1s"]].concat())
+        .assert_exit(4);
     assert!(run.stdout.contains("× IMG"), "{run}");
 }
 
 #[test]
 fn shows_no_secrets() {
-    let world = healthy();
+    let world = healthy_release();
     world.write(
         "cluster/log.prodmq-0",
         &format!("[pod/prodmq-0/rabbitmq] cookie {COOKIE}, password {PASSWORD}\n"),
@@ -369,7 +313,7 @@ fn reports_a_missing_release() {
 
 #[test]
 fn reports_an_unreachable_cluster() {
-    let world = healthy();
+    let world = healthy_release();
     world.respond("kubectl * get *", 1, "", "Unable to connect to the server: i/o timeout");
     let run = world.run(&DOCTOR).assert_exit(69);
     run.assert_unchanged();

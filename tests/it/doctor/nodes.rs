@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::probed;
+use crate::fixtures::brokers::with_doctor_probes;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
@@ -16,7 +16,7 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 
 /// `prodmq-2` is waiting for a node whose `label` is `n3`.
 fn waiting_for(label: &str) -> World {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     let condition = json!({"type": "PodScheduled", "status": "False", "message": UNNAMED_TAINT});
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &json!({"conditions": [condition]})));
     world.remove("cluster/probe.prodmq-2");
@@ -74,7 +74,7 @@ fn a_node_that_cannot_be_read_is_not_lost() {
 fn reports_recent_events_of_the_node_of_a_broker() {
     for (node, year, is_reported) in [("n3", 2999, true), ("n3", 2020, false), ("n9", 2999, false)]
     {
-        let world = probed(World::installed());
+        let world = with_doctor_probes(World::installed());
         let mut pod = objects::pod("prodmq-2", &objects::without_image());
         pod["spec"]["nodeName"] = json!("n3");
         world.object("pod.prodmq-2", &pod);
@@ -107,7 +107,7 @@ fn a_slow_node_is_lost_only_without_its_heartbeat() {
 
 /// Runs `doctor` while calls into `prodmq-2` hang for a while.
 fn with_slow_node(year_of_heartbeat: u32) -> Value {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     for pod in PODS {
         let file = world.path(&format!("cluster/pod.{pod}"));
         let mut object: Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();

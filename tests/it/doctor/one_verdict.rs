@@ -2,13 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::{probe, probed};
+use crate::fixtures::brokers::{doctor_probe, with_doctor_probes};
+use crate::fixtures::releases::unmanaged_release;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
 /// `prodmq-1` reports this about its clients.
 fn serving(report: &Value) -> World {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     let pod = PODS[1];
 
     let mut status = objects::broker_status(pod);
@@ -17,7 +18,7 @@ fn serving(report: &Value) -> World {
     let field = format!("\"login\":true,\"serving\":{report}");
     world.write(
         &format!("cluster/probe.{pod}"),
-        &probe(pod, true).replace("\"login\":true", &field),
+        &doctor_probe(pod, true).replace("\"login\":true", &field),
     );
 
     let mut set: Value = serde_json::from_str(
@@ -95,7 +96,7 @@ fn the_plan_to_reopen_a_listener_warns_about_the_restart() {
 
 #[test]
 fn a_broker_without_users_is_not_healthy() {
-    let world = crate::discovery::running();
+    let world = unmanaged_release();
     let mut status = objects::broker_status(PODS[0]);
     status["login"] = json!(false);
     status["accounts"] = json!({
@@ -127,9 +128,12 @@ fn a_broker_that_cannot_tell_is_not_healthy() {
 
 #[test]
 fn an_exchange_without_its_plugin_is_a_warning() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     let field = r#""login":true,"brokenExchanges":{"x-random":[["/","jobs"]]}"#;
-    world.write("cluster/probe.prodmq-0", &probe(PODS[0], true).replace(r#""login":true"#, field));
+    world.write(
+        "cluster/probe.prodmq-0",
+        &doctor_probe(PODS[0], true).replace(r#""login":true"#, field),
+    );
 
     let page = world.run(&["doctor", "prodmq"]).stdout;
     for words in ["EXCHANGE-TYPE", "`jobs`", "`rabbitmq_random_exchange`"] {
@@ -154,14 +158,14 @@ fn quorum_data_without_a_queue_is_reported_unless_a_minority_missed_the_deletion
     let cases: [(&[u64], u32, bool); 4] =
         [(&[0], 3, false), (&[0, 2], 3, true), (&[0, 30_000], 3, false), (&[0], 1, true)];
     for (creations, members, is_reported) in cases {
-        let world = probed(World::installed());
+        let world = with_doctor_probes(World::installed());
         for (pod, created) in PODS.iter().zip(creations) {
             let orphan = json!({
                 "queue": ["/", "late"], "path": "/q", "bytes": 9,
                 "members": members, "created": created,
             });
             let field = format!(r#""login":true,"orphanedQueues":[{orphan}]"#);
-            let output = probe(pod, true).replace(r#""login":true"#, &field);
+            let output = doctor_probe(pod, true).replace(r#""login":true"#, &field);
             world.write(&format!("cluster/probe.{pod}"), &output);
         }
 

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::doctor::causes::crashed;
 use crate::doctor::findings::{at, boots, killed, unscheduled, waits};
-use crate::doctor::scenarios::{Scenario, recorded};
+use crate::fixtures::recordings::{Scenario, recorded_scenario};
 
 /// Checks the only finding: the end of its title, its first evidence, and its fix.
 fn told(scenario: &Scenario, code: ErrorCode, case: [&str; 3]) {
@@ -220,7 +220,7 @@ const IMAGES: [(&str, &str); 4] = [
 #[test]
 fn quotes_the_registry_error_of_an_image() {
     for (answer, fix) in IMAGES {
-        let mut scenario = recorded("healthy-khepri");
+        let mut scenario = recorded_scenario("healthy-khepri");
         waits(
             &mut scenario,
             2,
@@ -237,7 +237,7 @@ fn quotes_the_registry_error_of_an_image() {
 fn quotes_the_registry_error_only_once() {
     let (image, answer) =
         ("\"rabbitmq:4.0.5-management\"", "failed to resolve reference: not found");
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     waits(
         &mut scenario,
         2,
@@ -250,7 +250,7 @@ fn quotes_the_registry_error_only_once() {
 
 #[test]
 fn names_the_image_of_an_init_container() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     waits(&mut scenario, 2, "PodInitializing", "");
     let message = "dial tcp: lookup registry-1.docker.io: no such host";
     let state = json!({"waiting": {"reason": "ImagePullBackOff", "message": message}});
@@ -289,11 +289,11 @@ const PLACES: [(&str, &str); 5] = [
 #[test]
 fn suggests_a_fix_for_each_scheduling_failure() {
     for (words, fix) in PLACES {
-        let mut scenario = recorded("healthy-khepri");
+        let mut scenario = recorded_scenario("healthy-khepri");
         unscheduled(&mut scenario, 2, words, 90);
         told(&scenario, ErrorCode::Unschedulable, ["rmq-2", words, fix]);
     }
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     unscheduled(&mut scenario, 2, "3 Insufficient memory.", 90);
     scenario.pod(2)["spec"]["containers"][0]["resources"]["requests"]["memory"] = json!("2Gi");
     let fix = "values: {resources: {requests: {memory: 256Mi}}}   # in the profile, then: mqctl upgrade rmq   # or: add a node with more free memory";
@@ -302,7 +302,7 @@ fn suggests_a_fix_for_each_scheduling_failure() {
 
 #[test]
 fn quotes_the_provisioner_of_an_unbound_claim() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     unscheduled(&mut scenario, 2, "pod has unbound immediate PersistentVolumeClaims.", 90);
     scenario.object("PersistentVolumeClaim", "data-rmq-2")["status"]["phase"] = json!("Pending");
     let words = "storageclass.storage.k8s.io \"fast\" not found";
@@ -330,7 +330,7 @@ const CONTAINERS: [(&str, &str, &str); 3] = [
 #[test]
 fn suggests_a_fix_for_a_container_that_cannot_be_created() {
     for (words, what, fix) in CONTAINERS {
-        let mut scenario = recorded("healthy-khepri");
+        let mut scenario = recorded_scenario("healthy-khepri");
         waits(&mut scenario, 2, "CreateContainerConfigError", words);
         told(&scenario, ErrorCode::NotReady, [what, words, fix]);
     }
@@ -338,7 +338,7 @@ fn suggests_a_fix_for_a_container_that_cannot_be_created() {
 
 #[test]
 fn names_a_failed_init_container_with_its_log() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     waits(&mut scenario, 2, "PodInitializing", "");
     let created = at(&scenario, -150);
     scenario.pod(2)["metadata"]["creationTimestamp"] = json!(created);
@@ -384,7 +384,7 @@ fn suggests_a_value_for_a_probe_that_interrupts_startup() {
 
 #[test]
 fn finds_a_missing_khepri_leader_from_the_log_alone() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     boots(&mut scenario, 2, 400);
     let time = at(&scenario, -390).replace('T', " ").replace('Z', ".1+00:00");
     scenario.logs[2] =
@@ -396,7 +396,7 @@ fn finds_a_missing_khepri_leader_from_the_log_alone() {
 fn describes_a_volume_only_by_its_name() {
     let words = "MountVolume.SetUp failed for volume \"data\"";
     for (volume, object) in [("pv-2", "persistentvolume pv-2"), ("", "pod rmq-2")] {
-        let mut scenario = recorded("healthy-khepri");
+        let mut scenario = recorded_scenario("healthy-khepri");
         waits(&mut scenario, 2, "CreateContainerConfigError", words);
         scenario.object("PersistentVolumeClaim", "data-rmq-2")["spec"]["volumeName"] =
             json!(volume);
@@ -407,7 +407,7 @@ fn describes_a_volume_only_by_its_name() {
 
 #[test]
 fn ignores_a_deleted_claim_without_a_volume() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     let deleted = at(&scenario, -5);
     let claim = scenario.object("PersistentVolumeClaim", "data-rmq-2");
     claim["metadata"]["deletionTimestamp"] = json!(deleted);
@@ -417,7 +417,7 @@ fn ignores_a_deleted_claim_without_a_volume() {
 
 #[test]
 fn reports_one_hanging_command_in_the_singular() {
-    let mut scenario = recorded("hung-commands-had-it-killed");
+    let mut scenario = recorded_scenario("hung-commands-had-it-killed");
     scenario.probes[0] = scenario.probes[0].replace("290 955\n", "");
     let title = "1 hung command is using memory in rmq-0";
     assert!(scenario.page().contains(title), "{}", scenario.page());
@@ -425,7 +425,7 @@ fn reports_one_hanging_command_in_the_singular() {
 
 #[test]
 fn json_separates_steps_from_alternatives() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     unscheduled(&mut scenario, 2, "3 node(s) didn't match Pod's node affinity/selector.", 90);
     scenario.object("StatefulSet", "rmq")["spec"]["template"]["spec"]["nodeSelector"] =
         json!({"disk": "fast"});

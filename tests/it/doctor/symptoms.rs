@@ -4,14 +4,14 @@ use mqctl::error::code::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::doctor::findings::{at, boots, killed, waits};
-use crate::doctor::scenarios::{Scenario, recorded};
+use crate::fixtures::recordings::{Scenario, recorded_scenario};
 
 const FORBIDDEN: &str = "2026-11-22 15:00:20.1+00:00 [error] <0.210.0> \
                          Failed to fetch a list of nodes from Kubernetes API: 403";
 
 /// The third pod's previous container logged these lines, then terminated for this reason.
 pub fn ended(reason: &str, log: &str) -> Scenario {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     waits(&mut scenario, 2, "CrashLoopBackOff", "back-off 40s restarting failed container");
     log.clone_into(&mut scenario.logs[2]);
     log.clone_into(&mut scenario.previous[2]);
@@ -39,7 +39,7 @@ pub fn killed_by_probe(log: &str, output: &str) -> Scenario {
 
 #[test]
 fn searches_the_log_of_a_broker_that_waits() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     boots(&mut scenario, 2, 30);
     FORBIDDEN.clone_into(&mut scenario.logs[2]);
 

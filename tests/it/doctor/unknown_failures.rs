@@ -4,13 +4,12 @@ use serde_json::{Value, json};
 
 use super::causes::crashed;
 use super::findings::{at, boots};
-use super::known_messages::log;
-use super::scenarios::recorded;
-use crate::discovery::{self, change};
+use crate::fixtures::brokers::{recorded_log, with_pod_prefix};
+use crate::fixtures::cluster::{edit_object, now_as_rfc3339};
+use crate::fixtures::recordings::recorded_scenario;
+use crate::fixtures::releases::unmanaged_release;
 use crate::harness::objects;
 use crate::harness::world::World;
-use crate::recover::evidence::logged;
-use crate::status::failed_reads::now_as_rfc3339;
 
 #[test]
 fn the_symptoms_include_the_decisive_line_of_real_logs() {
@@ -23,7 +22,8 @@ fn the_symptoms_include_the_decisive_line_of_real_logs() {
         ("cluster-nodes", "corrupt_cluster_status_files"),
         ("feature-flags", "read_enabled_feature_flags_list"),
     ] {
-        let report = crashed(&log(name)).world().run(&["doctor", "rmq", "-o", "json"]).json();
+        let report =
+            crashed(&recorded_log(name)).world().run(&["doctor", "rmq", "-o", "json"]).json();
         let symptoms = report["nodes"][2]["symptoms"].to_string();
         assert!(symptoms.contains(words) && symptoms.len() < 3000, "{name}: {symptoms}");
     }
@@ -75,7 +75,7 @@ fn shows_a_failing_broker_while_another_process_holds_the_lock() {
 
 #[test]
 fn shows_the_events_of_a_broker_that_is_still_starting() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     boots(&mut scenario, 2, 30);
     let time = at(&scenario, -5);
     scenario.objects.push(json!({
@@ -90,7 +90,7 @@ fn shows_the_events_of_a_broker_that_is_still_starting() {
 
 #[test]
 fn mentions_an_error_of_a_running_broker_only_if_it_repeats() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     for times in 1..=3 {
         let time = at(&scenario, times - 60).replace('T', " ").replace('Z', ".1+00:00");
         scenario.logs[0] += &format!("\n{time} [error] <0.9.0> the flux is off by {times}");
@@ -104,20 +104,20 @@ fn mentions_an_error_of_a_running_broker_only_if_it_repeats() {
 
 /// Plain manifests, whose last broker keeps exiting with this log.
 pub(super) fn failing(log: &str) -> World {
-    let world = discovery::running();
+    let world = unmanaged_release();
     let status = json!({"containerStatuses": [{
         "name": "rabbitmq", "restartCount": 3, "state": {"terminated": {"exitCode": 1}},
     }]});
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &status));
     world.write("cluster/probe.prodmq-2", "");
-    world.write("cluster/log.prodmq-2", &logged("prodmq-2", log));
+    world.write("cluster/log.prodmq-2", &with_pod_prefix("prodmq-2", log));
     world
 }
 
 #[test]
 fn a_container_that_exits_before_the_probe_is_not_a_failed_read() {
     let world = failing("no luck");
-    change(&world, "pod.prodmq-2", |pod| {
+    edit_object(&world, "pod.prodmq-2", |pod| {
         pod["status"]["containerStatuses"][0]["state"] = json!({"running": {}});
     });
     let error = "error: unable to upgrade connection: container not found (\"rabbitmq\")";
@@ -132,7 +132,7 @@ fn quotes_the_cited_line_but_no_secret() {
     for (line, quoted) in [("heartbeat =", "heartbeat ="), ("default_pass Canary1", "default_pass")]
     {
         let world = failing("Syntax error in /etc/a.conf after line 2 column 1\nAPI_TOKEN=Canary2");
-        change(&world, "pod.prodmq-2", |pod| {
+        edit_object(&world, "pod.prodmq-2", |pod| {
             pod["spec"]["volumes"] = json!([{"name": "conf", "configMap": {"name": "conf"}}]);
         });
         let mut conf = objects::named("ConfigMap", "conf");
@@ -150,7 +150,7 @@ fn a_value_from_a_secret_is_masked_under_any_key() {
     let log = "Error: You've tried to set ldap.pasword, but there is no setting with that name.\n\
                Error: Canary-token cannot be converted; syntax error before: \"Canary46\"";
     let world = failing(log);
-    change(&world, "pod.prodmq-2", |pod| {
+    edit_object(&world, "pod.prodmq-2", |pod| {
         pod["spec"]["volumes"] = json!([{"name": "conf", "secret": {"secretName": "conf"}}]);
     });
     let mut secret = objects::named("Secret", "conf");
@@ -174,7 +174,7 @@ fn shows_the_last_rollout_and_undoes_it_unless_it_is_old_or_changed_the_version(
     let after_rollout = |old_image: &str, time: &str| {
         let world = failing("no luck");
         let mut new = Value::Null;
-        change(&world, "statefulset.prodmq", |set| {
+        edit_object(&world, "statefulset.prodmq", |set| {
             set["metadata"]["generation"] = json!(2);
             set["spec"]["template"]["spec"]["serviceAccountName"] = json!("mq-prod");
             new = set["spec"]["template"].clone();
@@ -216,7 +216,7 @@ fn after_helm(description: &str, edit: impl FnOnce(&mut Value, &mut Value)) -> S
     std::os::unix::fs::symlink(world.path("bin/kubectl"), world.path("bin/helm")).unwrap();
 
     let mut set = Value::Null;
-    change(&world, "statefulset.prodmq", |live| {
+    edit_object(&world, "statefulset.prodmq", |live| {
         live["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "prodmq"});
         set = live.clone();
     });
@@ -281,7 +281,7 @@ fn shows_a_rollback_and_only_undoes_it_if_it_was_a_downgrade() {
 
 #[test]
 fn reads_the_log_file_if_the_console_only_has_the_banner() {
-    let mut scenario = recorded("healthy-khepri");
+    let mut scenario = recorded_scenario("healthy-khepri");
     boots(&mut scenario, 2, 20);
     scenario.logs[2] = "  Logs: /var/log/rabbitmq/rabbit@rmq-2.log".into();
 

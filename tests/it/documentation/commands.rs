@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use crate::cli::help::{page, pages};
+use crate::fixtures::commands::{command_paths, help_page};
+use crate::harness::repository_files::files_with_extension;
 use crate::harness::world::World;
 use crate::program::REPOSITORY;
-use crate::repository::conventions::with_ending;
 
 const UPDATE: &str = "MQCTL_UPDATE_DOCS=1 cargo test --test it documentation::commands";
 
@@ -25,14 +25,14 @@ fn command_page(name: &str, all: &[Vec<String>]) -> String {
         if path.len() > 1 {
             parts.push(format!("## mqctl {}\n", path.join(" ")));
         }
-        parts.push(block(&page(path, "--help")));
+        parts.push(block(&help_page(path, "--help")));
     }
     parts.join("\n")
 }
 
 #[test]
 fn command_reference_is_up_to_date() {
-    let mut all = pages(&mqctl::app::command(), &[]).split_off(1);
+    let mut all = command_paths(&mqctl::app::command(), &[]).split_off(1);
     all.sort();
 
     let mut links = Vec::new();
@@ -40,12 +40,12 @@ fn command_reference_is_up_to_date() {
         assert_up_to_date(&format!("docs/reference/commands/{name}.md"), &command_page(name, &all));
         links.push(format!("[{name}](commands/{name}.md)"));
     }
-    let files = with_ending("docs/reference/commands", "md");
+    let files = files_with_extension("docs/reference/commands", "md");
     assert_eq!(files.len(), links.len(), "delete the pages of removed commands: {files:?}");
 
     let overview = [
         title("Commands"),
-        block(&page(&[], "--help")),
+        block(&help_page(&[], "--help")),
         format!("Each command has its own page:\n{}\n", links.join(",\n")),
         "## Global flags\n".to_owned(),
         block(&World::new().run(&["help", "flags"]).assert_exit(0).stdout),

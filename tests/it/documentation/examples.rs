@@ -9,7 +9,8 @@ use std::time::Duration;
 use rexpect::process::WaitStatus;
 
 use super::pages::all_pages;
-use super::states::{given, running};
+use super::states::given;
+use crate::fixtures::releases::reachable_release;
 use crate::harness::world::World;
 use crate::program::{self, REPOSITORY};
 use crate::shown::{CONTEXT, HOME, Page, Stop};
@@ -101,7 +102,7 @@ fn commands(block: &str) -> Vec<Stop> {
 fn run_page(file: &str) -> Vec<String> {
     let page = Page::read(file);
     let parts: Vec<&str> = page.0.split("\n```").collect();
-    let mut world = running();
+    let mut world = reachable_release();
     let mut failed = Vec::new();
     for text_and_block in parts.chunks_exact(2) {
         if let Some((_, comment)) = text_and_block[0].split_once("<!-- given: ") {

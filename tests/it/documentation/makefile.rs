@@ -7,16 +7,16 @@ use std::time::Duration;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::charts::external::{CHARTS, release};
-use crate::doctor;
-use crate::expose::BALANCER;
+use crate::fixtures::brokers::{doctor_probe, with_pod_prefix};
+use crate::fixtures::charts::{CHARTS, external_release};
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::migrations::prepare_migration;
+use crate::fixtures::network::LOAD_BALANCER_IP;
+use crate::fixtures::outages::{WAITING_VM, mnesia_probe};
+use crate::fixtures::plain_helm::{Family, plain, stable};
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
-use crate::harness::plain_helm::{Family, plain, stable};
 use crate::harness::world::World;
-use crate::migrate;
 use crate::program;
-use crate::recover::evidence::{WAITS, logged, probe};
-use crate::recover::stateful_set;
 use crate::shown::{CONTEXT, HOME, Page, Stop};
 
 const MINE: &str = "prodmq-mqctl-credentials";
@@ -105,7 +105,7 @@ fn world(family: &Family) -> World {
     world.write("cluster/statefulset.prodmq", &of(2, &live));
     world.write("chart/statefulset.prodmq", &of(2, &set(family, "OrderedReady").to_string()));
     world.chart("release", &{
-        let mut release = release(family.version);
+        let mut release = external_release(family.version);
         release["revision"] = "REVISION".into();
         release
     });
@@ -119,7 +119,7 @@ fn world(family: &Family) -> World {
         &json!({"manifest": by_hand()}).to_string(),
         "",
     );
-    world.write("balancer", BALANCER);
+    world.write("balancer", LOAD_BALANCER_IP);
     world
 }
 
@@ -130,7 +130,7 @@ fn meanwhile(world: &World, family: &Family, stop: &Stop, first: bool) {
         command if command.starts_with("mqctl recover") && first => stopped(world),
         "mqctl doctor prodmq" => {
             for pod in &PODS[..2] {
-                world.write(&format!("cluster/probe.{pod}"), &of(2, &doctor::probe(pod, true)));
+                world.write(&format!("cluster/probe.{pod}"), &of(2, &doctor_probe(pod, true)));
                 world.write(
                     &format!("cluster/log.{pod}"),
                     &format!("[pod/{pod}/rabbitmq] Server startup complete\n"),
@@ -148,7 +148,7 @@ fn meanwhile(world: &World, family: &Family, stop: &Stop, first: bool) {
         "mqctl migrate prodmq --chart builtin --as prodmq-next --dry-run" => {
             // The built-in chart renders by itself.
             world.remove("cluster/next");
-            migrate::to_be_left(world);
+            prepare_migration(world);
         }
         "mqctl plan prodmq --detailed-exitcode" => world.write("cluster/manifest", &rendered(3)),
         "mqctl migrate prodmq --retire --yes" => restore_services(world),
@@ -172,15 +172,19 @@ fn stopped(world: &World) {
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
     world.write(
         "cluster/statefulset.prodmq",
-        &of(2, &stateful_set("OrderedReady", false).to_string()),
+        &of(2, &stateful_set_with_policy("OrderedReady", false).to_string()),
     );
     world.use_stateful_set_of(&rendered(2));
     let headless = json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": {"clusterIP": "None"}});
     world.object("service.prodmq-headless", &headless);
-    world.write("cluster/log.prodmq-0", &logged("prodmq-0", WAITING));
-    world.write("cluster/probe.prodmq-0", &of(2, &probe("prodmq-0", &PODS[..2], &[], WAITS)));
+    world.write("cluster/log.prodmq-0", &with_pod_prefix("prodmq-0", WAITING));
+    world.write(
+        "cluster/probe.prodmq-0",
+        &of(2, &mnesia_probe("prodmq-0", &PODS[..2], &[], WAITING_VM)),
+    );
     let gone = [("prodmq-0", 1_795_337_600)];
-    world.write("cluster/probe.prodmq-1", &of(2, &probe("prodmq-1", &PODS[1..2], &gone, "")));
+    world
+        .write("cluster/probe.prodmq-1", &of(2, &mnesia_probe("prodmq-1", &PODS[1..2], &gone, "")));
 }
 
 #[test]

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
+use crate::harness::repository_files::files_with_extension;
 use crate::program::REPOSITORY;
-use crate::repository::conventions::with_ending;
 use crate::shown::Page;
 
 /// Returns the README and all pages in `docs`, relative to the repository.
 pub fn all_pages() -> Vec<String> {
     let mut pages = vec!["README.md".to_owned()];
-    for path in with_ending("docs", "md") {
+    for path in files_with_extension("docs", "md") {
         pages.push(path.strip_prefix(REPOSITORY).unwrap().display().to_string());
     }
     assert!(pages.len() > 15, "{pages:?}");

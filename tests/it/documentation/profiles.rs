@@ -3,14 +3,14 @@
 use std::os::unix::fs::symlink;
 
 use super::pages::all_pages;
-use crate::charts::external::CHARTS;
+use crate::fixtures::charts::CHARTS;
+use crate::harness::repository_files::files_with_extension;
 use crate::harness::world::{PROFILE, World};
-use crate::repository::conventions::with_ending;
 use crate::shown::Page;
 
 #[test]
 fn ready_profiles_pass_without_warnings() {
-    let files = with_ending("profiles", "yaml");
+    let files = files_with_extension("profiles", "yaml");
     let mut names: Vec<&str> =
         files.iter().map(|file| file.file_stem().unwrap().to_str().unwrap()).collect();
     names.retain(|name| !name.contains(".secrets"));

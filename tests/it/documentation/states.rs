@@ -5,42 +5,56 @@ use std::os::unix::fs::symlink;
 use serde_json::json;
 
 use super::tour;
-use crate::charts::external::CHARTS;
-use crate::charts::operator;
-use crate::harness::objects::{self, PASSWORD, PODS};
-use crate::harness::plain_helm::{bitnami, plain, stable};
+use crate::fixtures::charts::{CHARTS, operator_release, with_public_chart};
+use crate::fixtures::clients::{old_release_with_legacy_client, with_misbehaving_clients};
+use crate::fixtures::credentials::{with_applied_binding, with_lost_credentials};
+use crate::fixtures::messages::with_dead_letters;
+use crate::fixtures::migrations::ready_to_migrate;
+use crate::fixtures::network::connectable;
+use crate::fixtures::outages::{
+    all_brokers_waiting, ordered_deadlock, two_brokers_given_up, two_nodes_lost,
+    unmanaged_deadlock, with_damaged_file,
+};
+use crate::fixtures::plain_helm::{bitnami, plain, stable};
+use crate::fixtures::queues::{
+    with_messages, with_recorded_queues, with_removed_queue, with_replaceable_broker,
+};
+use crate::fixtures::releases::{
+    on_three_nodes, reachable_release, unmanaged_release, wanting_larger_volumes,
+    wanting_more_memory,
+};
+use crate::harness::objects::{self, PASSWORD};
 use crate::harness::world::World;
-use crate::{credentials, doctor, expose, lifecycle, migrate, recover, upgrade};
 
 pub fn given(state: &str) -> World {
     match state {
         "an empty directory" => connectable(tour::world(), "chart"),
         "a profile" => ready_to_install(),
-        "a running release" => running(),
-        "a release with queues" => lifecycle::scale::with_messages(World::installed()),
-        "a changed profile" => upgrade::more_memory(),
-        "larger volumes in the profile" => upgrade::recreate_statefulset::larger(),
-        "a changed definitions file" => crate::definitions::sync::with_removed_queue(),
-        "a full shutdown" => recover::deadlock(),
-        "a tie after a full shutdown" => recover::trap(),
-        "two lost nodes" => recover::give_up::two_nodes_lost(),
-        "brokers that were given up" => recover::give_up::given_up(),
-        "queues that do not run" => recover::queues::given("stopped-processes"),
-        "a broker with a classic queue" => recover::replace::whole(),
-        "dead letters" => crate::messages::with_dead_letters(),
-        "misbehaving applications" => crate::applications::misbehaving(),
-        "a queue that is short of a member" => doctor::drain::on_three_nodes(),
-        "an old release without a profile" => upgrade::compatibility::old_release(),
-        "a damaged file" => recover::damaged_files::damaged("quorum-wal"),
+        "a running release" => reachable_release(),
+        "a release with queues" => with_messages(World::installed()),
+        "a changed profile" => wanting_more_memory(),
+        "larger volumes in the profile" => wanting_larger_volumes(),
+        "a changed definitions file" => with_removed_queue(),
+        "a full shutdown" => ordered_deadlock(),
+        "a tie after a full shutdown" => all_brokers_waiting(),
+        "two lost nodes" => two_nodes_lost(),
+        "brokers that were given up" => two_brokers_given_up(),
+        "queues that do not run" => with_recorded_queues("stopped-processes"),
+        "a broker with a classic queue" => with_replaceable_broker(),
+        "dead letters" => with_dead_letters(),
+        "misbehaving applications" => with_misbehaving_clients(),
+        "a queue that is short of a member" => on_three_nodes(),
+        "an old release without a profile" => old_release_with_legacy_client(),
+        "a damaged file" => with_damaged_file("quorum-wal"),
         "an interrupted rotation" => interrupted_rotation(),
-        "a user with a binding" => credentials::bindings::applied(running()),
-        "lost credentials" => credentials::adopt::forgotten(PASSWORD),
-        "a release without a profile" => crate::discovery::running(),
-        "a full shutdown without a profile" => crate::discovery::after_a_shutdown(),
+        "a user with a binding" => with_applied_binding(reachable_release()),
+        "lost credentials" => with_lost_credentials(PASSWORD),
+        "a release without a profile" => unmanaged_release(),
+        "a full shutdown without a profile" => unmanaged_deadlock(),
         "a values file" => with_values_file(),
         "a release of Helm alone" => installed_by_helm(),
-        "a release of another chart" => migrate::leaving(),
-        "a release of the operator" => operator::running(),
+        "a release of another chart" => ready_to_migrate(),
+        "a release of the operator" => operator_release(),
         _ => panic!("unknown state `{state}`"),
     }
 }
@@ -54,25 +68,6 @@ fn ready_to_install() -> World {
     world
 }
 
-pub fn running() -> World {
-    let world = connectable(doctor::probed(World::installed()), "cluster");
-    expose::broker(&world);
-    let mut set = objects::stateful_set(3, &world.digest());
-    set["spec"]["podManagementPolicy"] = "Parallel".into();
-    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
-    world.object("statefulset.prodmq", &set);
-    for pod in PODS {
-        let mut status = objects::running(true);
-        status["hostIP"] = "127.0.0.1".into();
-        world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
-        world.write(
-            &format!("cluster/said.{pod}.1"),
-            "2026-01-01T00:00:00.000000000Z Server startup complete\n",
-        );
-    }
-    world
-}
-
 fn interrupted_rotation() -> World {
     let world = World::installed();
     let rotate = ["credentials", "rotate", "prodmq", "--yes"];
@@ -81,7 +76,7 @@ fn interrupted_rotation() -> World {
 }
 
 fn with_values_file() -> World {
-    let world = crate::init::chart::with_public_chart("4.1.3-debian-12-r1");
+    let world = with_public_chart("4.1.3-debian-12-r1");
     world.write("work/values.yaml", "fullnameOverride: prodmq\n");
     world.write("cluster/template", &bitnami().manifest("prodmq"));
     world
@@ -94,17 +89,5 @@ fn installed_by_helm() -> World {
     std::fs::create_dir(world.path("work/charts")).unwrap();
     symlink(format!("{CHARTS}/stable-like"), world.path("work/charts/rabbitmq")).unwrap();
     world.object("next", &json!({"manifest": family.manifest("prodmq-mqctl-credentials")}));
-    world
-}
-
-/// Adds ports to the client Service in the world's `dir` directory.
-fn connectable(world: World, dir: &str) -> World {
-    let ports = json!([{"name": "amqp", "port": 5672}, {"name": "management", "port": 15672}]);
-    let service = objects::service(&ports);
-    world.write(&format!("{dir}/service.prodmq"), &service.to_string());
-    // `connect --ui` must not reach the real browser and clipboard.
-    for program in ["open", "xdg-open", "pbcopy"] {
-        symlink("/usr/bin/true", world.path("bin").join(program)).unwrap();
-    }
     world
 }

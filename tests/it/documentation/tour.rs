@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::examples::run_example;
-use crate::expose::broker;
+use crate::fixtures::network::listen_on_node_port;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 use crate::shown::{Page, stops};
@@ -22,7 +22,7 @@ fn manifest(limit: &str, bytes: u32) -> String {
 /// An empty cluster, an empty directory, and responses from brokers that have no queues.
 pub fn world() -> World {
     let world = World::new();
-    broker(&world);
+    listen_on_node_port(&world);
     world.remove("work/profiles/prodmq.yaml");
     std::fs::remove_dir(world.path("work/profiles")).unwrap();
     for pod in PODS {

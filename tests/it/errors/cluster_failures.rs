@@ -4,8 +4,10 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
-use crate::credentials::adopt::ADOPT;
-use crate::errors::invalid_input::refused;
+use crate::fixtures::assertions::assert_refusal;
+use crate::fixtures::cluster::with_terminating_namespace;
+use crate::fixtures::commands::ADOPT;
+use crate::fixtures::releases::before_init;
 use crate::harness::objects::{self, PASSWORD, base64};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -14,26 +16,11 @@ const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
 const AWAY: &str = "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?";
 const LOOK: &str = "kubectl * get pods --selector app.kubernetes.io/instance=prodmq *";
 
-/// The namespace is being deleted, but is stuck on an object's finalizer.
-pub fn with_an_ending_namespace(world: &World) -> &World {
-    let message = "Some content in the namespace has finalizers remaining: kubernetes.io/pvc-protection in 1 resource instances";
-    let namespace = json!({
-        "kind": "Namespace",
-        "metadata": {"name": "rabbitmq", "deletionTimestamp": "2026-11-22T09:00:00Z"},
-        "status": {"phase": "Terminating", "conditions": [
-            {"type": "NamespaceContentRemaining", "status": "False", "message": "All content successfully removed"},
-            {"type": "NamespaceFinalizersRemaining", "status": "True", "message": message},
-        ]},
-    });
-    world.object("namespace.rabbitmq", &namespace);
-    world
-}
-
 #[test]
 fn rejects_a_terminating_namespace() {
     let world = World::installed();
-    with_an_ending_namespace(&world);
-    assert_snapshot!(refused(&world.run(&INSTALL), 75), @"
+    with_terminating_namespace(&world);
+    assert_snapshot!(assert_refusal(&world.run(&INSTALL), 75), @"
     $ mqctl install prodmq --yes   [exit 75]
     error: namespace `rabbitmq` is being deleted (Some content in the namespace has finalizers remaining: kubernetes.io/pvc-protection in 1 resource instances); nothing was changed
     hint: kubectl --context test --namespace rabbitmq wait --for=delete namespace/rabbitmq --timeout=5m
@@ -49,7 +36,7 @@ fn rejects_a_terminating_namespace() {
     ];
     for verb in refused_too {
         assert!(
-            refused(&world.run(verb), 75)
+            assert_refusal(&world.run(verb), 75)
                 .contains("error: namespace `rabbitmq` is being deleted (Some content")
         );
     }
@@ -81,8 +68,8 @@ fn reports_a_namespace_deleted_during_the_install() {
 
 #[test]
 fn init_warns_about_a_terminating_namespace() {
-    let world = crate::init::world();
-    with_an_ending_namespace(&world);
+    let world = before_init();
+    with_terminating_namespace(&world);
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(
         run.stdout.contains("warning: namespace `rabbitmq` is being deleted; wait until it's gone"),
@@ -262,5 +249,5 @@ fn ignores_differences_between_clocks() {
     let world = World::installed();
     world.profile("prodmq", &format!("{PROFILE}credentials: {{username: other}}\n"));
     in_the_future(&world);
-    refused(&world.run(&INSTALL), 78);
+    assert_refusal(&world.run(&INSTALL), 78);
 }

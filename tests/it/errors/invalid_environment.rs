@@ -3,7 +3,7 @@
 
 use insta::assert_snapshot;
 
-use crate::errors::invalid_input::{refused, refused_at_once};
+use crate::fixtures::assertions::{assert_refusal, assert_refusal_without_calls};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
@@ -15,7 +15,7 @@ fn rejects_invalid_timeouts() {
         let flag = World::new().run(&["install", "prodmq", "--yes", &format!("--timeout={time}")]);
         let variable = World::new().run_with(("MQCTL_TIMEOUT", time), &INSTALL);
         for run in [flag, variable] {
-            let said = refused_at_once(&run, 64);
+            let said = assert_refusal_without_calls(&run, 64);
             assert!(
                 said.contains(&format!("invalid value '{time}' for '--timeout <TIME>': expected ")),
                 "{said}"
@@ -36,7 +36,8 @@ fn rejects_invalid_values_in_environment_variables() {
             "`--namespace`: expected 1 to 63 characters (a-z, 0-9, `-`)",
         ),
     ] {
-        let said = refused_at_once(&World::new().run_with((name, value), &INSTALL), 64);
+        let said =
+            assert_refusal_without_calls(&World::new().run_with((name, value), &INSTALL), 64);
         assert!(said.contains(words), "{said}");
     }
     for (name, value, code, words) in [
@@ -45,7 +46,7 @@ fn rejects_invalid_values_in_environment_variables() {
         ("MQCTL_CONFIRM", "other", 64, "`--confirm other` does not match the release name"),
     ] {
         let run = World::installed().run_with((name, value), &["delete", "prodmq", "--purge"]);
-        let said = refused(&run, code);
+        let said = assert_refusal(&run, code);
         assert!(said.contains(words), "{said}");
     }
 }
@@ -67,7 +68,7 @@ fn ignores_empty_environment_variables() {
 
 /// Checks all commands that need a cluster.
 fn each_verb(world: &World, code: i32) -> String {
-    let run = |args: &[&str]| refused_at_once(&world.run(args), code);
+    let run = |args: &[&str]| assert_refusal_without_calls(&world.run(args), code);
     ["plan", "status", "upgrade"].iter().for_each(|verb| drop(run(&[verb, "prodmq"])));
     run(&INSTALL)
 }
@@ -109,7 +110,7 @@ fn reports_a_kubeconfig_without_a_context() {
     world.write("home/kubeconfig", "apiVersion: v1\nkind: Config\ncurrent-context: ''\n");
     let words = "The connection to the server localhost:8080 was refused - did you specify the right host or port?";
     world.respond("kubectl *", 1, "", words);
-    assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
+    assert_snapshot!(assert_refusal(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `kubectl get`: unable to connect to the server: The connection to the server localhost:8080 was refused - did you specify the right host or port?
     hint: kubectl config use-context NAME
@@ -122,7 +123,7 @@ fn reports_a_kubeconfig_without_a_context() {
 fn rejects_old_versions_of_helm_and_kubectl() {
     let world = World::with_secrets();
     world.respond("helm list *", 1, "", "Error: unknown flag: --superseded");
-    assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
+    assert_snapshot!(assert_refusal(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm list`: unknown flag: --superseded
     hint: mqctl requires at least Helm 3.8 and kubectl 1.22; check with:

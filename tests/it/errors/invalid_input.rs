@@ -6,26 +6,13 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use insta::assert_snapshot;
 
+use crate::fixtures::assertions::{assert_refusal, assert_refusal_without_calls};
+use crate::fixtures::releases::after_a_delete;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
-
-/// Checks that the command failed with this code and changed nothing. Returns its output.
-#[track_caller]
-pub fn refused(run: &Transcript, code: i32) -> String {
-    assert_eq!(run.code, Some(code), "{run}");
-    run.assert_unchanged();
-    run.output()
-}
-
-/// Like `refused`, and checks that no process was started.
-#[track_caller]
-pub fn refused_at_once(run: &Transcript, code: i32) -> String {
-    assert!(run.calls.is_empty(), "{run}");
-    refused(run, code)
-}
 
 #[track_caller]
 fn read_as(bytes: &[u8]) -> Transcript {
@@ -64,7 +51,7 @@ fn rejects_files_that_are_not_utf8_yaml() {
         (b"", "the file is empty"),
         (b"# nothing yet\n", "the file is empty"),
     ] {
-        let said = refused_at_once(&read_as(bytes), 65);
+        let said = assert_refusal_without_calls(&read_as(bytes), 65);
         assert!(said.contains(words) && said.contains("prodmq.yaml has 1 error\n"), "{said}");
     }
 }
@@ -89,7 +76,7 @@ fn accepts_json_and_crlf() {
 fn rejects_yaml_anchors_tags_and_other_formats() {
     let text = "format: 2\nnamespace: &ns rabbitmq\nrelease: *ns\nstorage: {<<: {size: 8Gi}}\nvalues: {a: !x 1}\n\
         replicas: 3\nreplicas: 0\nimage: {tag: 4.3}\n";
-    assert_snapshot!(refused_at_once(&read_as(text.as_bytes()), 65), @"
+    assert_snapshot!(assert_refusal_without_calls(&read_as(text.as_bytes()), 65), @"
     $ mqctl plan prodmq   [exit 65]
     error: profiles/prodmq.yaml has 5 errors
       2:12  `namespace`    anchors (`&name`) are not supported
@@ -107,7 +94,7 @@ fn names_both_lines_of_a_duplicate_key() {
     let text = format!(
         "{PROFILE}values: {{podLabels: {{a: b}}}}\nvalues: {{resources: {{limits: {{memory: 2Gi}}}}}}\n"
     );
-    let said = refused_at_once(&read_as(text.as_bytes()), 65);
+    let said = assert_refusal_without_calls(&read_as(text.as_bytes()), 65);
     assert!(
         said.contains("duplicate key on lines 3 and 4; merge both under one `values:`"),
         "{said}"
@@ -137,12 +124,12 @@ fn rejects_names_that_are_too_long_or_invalid() {
         ),
         ("format: 1\n".to_owned(), "`namespace`   missing; for example `namespace: rabbitmq`"),
     ] {
-        let said = refused_at_once(&read_as(text.as_bytes()), 65);
+        let said = assert_refusal_without_calls(&read_as(text.as_bytes()), 65);
         assert!(said.contains(words), "{said}");
     }
     let run = World::new().run(&["plan", "prodmq", "--namespace", "Rabbit_MQ"]);
     assert!(
-        refused_at_once(&run, 64)
+        assert_refusal_without_calls(&run, 64)
             .contains("error: `--namespace`: expected 1 to 63 characters (a-z, 0-9, `-`)")
     );
 }
@@ -185,7 +172,7 @@ fn rejects_cookies_that_erlang_or_a_shell_changes() {
             "1:11 `password`: it contains a line break or another control character",
         ),
     ] {
-        let said = refused_at_once(&secrets(&format!("{line}\n")).run(&INSTALL), 65);
+        let said = assert_refusal_without_calls(&secrets(&format!("{line}\n")).run(&INSTALL), 65);
         assert!(said.contains(&format!("`profiles/prodmq.secrets.yaml`: {words}")), "{said}");
         assert!(!said.contains("CANARY"), "{said}");
     }
@@ -202,13 +189,13 @@ fn sourced(source: &str) -> World {
 fn rejects_invalid_cookies_from_a_source() {
     let world = sourced("{file: cookie.txt}");
     world.write("work/profiles/cookie.txt", "CANARY CANARY\n");
-    assert_snapshot!(refused_at_once(&world.run(&INSTALL), 65), @"
+    assert_snapshot!(assert_refusal_without_calls(&world.run(&INSTALL), 65), @"
     $ mqctl install prodmq --yes   [exit 65]
     error: `credentials.erlangCookie`: profiles/cookie.txt contains no usable value: it contains a space or a non-ASCII character, which Erlang does not accept
     ");
     let run = sourced("{env: COOKIE}").run_with(("COOKIE", "CANARY\nCANARY"), &INSTALL);
     assert!(
-        refused_at_once(&run, 65)
+        assert_refusal_without_calls(&run, 65)
             .contains("$COOKIE contains no usable value: it contains a line break")
     );
 }
@@ -240,28 +227,22 @@ fn reports_source_commands_that_hang_or_are_killed() {
         "1s",
         "--allow-commands",
     ]);
-    assert_snapshot!(refused_at_once(&run, 75), @"
+    assert_snapshot!(assert_refusal_without_calls(&run, 75), @"
     $ mqctl install prodmq --yes --timeout 1s --allow-commands   [exit 75]
     error: `credentials.erlangCookie`: source command `/bin/sleep` timed out
     ");
     let run = sourced("{command: [/bin/sh, -c, 'kill -9 $$']}")
         .run(&[&INSTALL[..], &["--allow-commands"]].concat());
-    assert!(refused_at_once(&run, 65).contains("source command `/bin/sh` was killed by a signal"));
-}
-
-/// Only the volumes of an earlier install exist. The profile requests this storage.
-pub fn after_a_delete(size: &str, class: &str) -> World {
-    let world = World::installed();
-    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
-    world.object("storageclass.fast", &objects::named("StorageClass", "fast"));
-    world.profile("prodmq", &format!("{PROFILE}storage: {{size: {size}, class: {class}}}\n"));
-    world
+    assert!(
+        assert_refusal_without_calls(&run, 65)
+            .contains("source command `/bin/sh` was killed by a signal")
+    );
 }
 
 #[test]
 fn rejects_volumes_smaller_than_the_profile() {
     let run = after_a_delete("16Gi", "standard").run(&INSTALL);
-    assert_snapshot!(refused(&run, 78), @r#"
+    assert_snapshot!(assert_refusal(&run, 78), @r#"
     $ mqctl install prodmq --yes   [exit 78]
     error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 are 8Gi, but the profile specifies 16Gi; nothing was changed
     hint: storage: {size: 8Gi}   # in the profile
@@ -273,7 +254,7 @@ fn rejects_volumes_smaller_than_the_profile() {
 #[test]
 fn rejects_volumes_larger_than_the_profile() {
     let run = after_a_delete("4Gi", "standard").run(&INSTALL);
-    assert_snapshot!(refused(&run, 78), @"
+    assert_snapshot!(assert_refusal(&run, 78), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 are 8Gi, but the profile specifies 4Gi and volumes cannot shrink; nothing was changed
     hint: storage: {size: 8Gi}   # in the profile
@@ -284,7 +265,7 @@ fn rejects_volumes_larger_than_the_profile() {
 #[test]
 fn rejects_volumes_of_another_storage_class() {
     let run = after_a_delete("8Gi", "fast").run(&INSTALL);
-    assert_snapshot!(refused(&run, 78), @"
+    assert_snapshot!(assert_refusal(&run, 78), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: the volumes use class standard, but the profile specifies fast; nothing was changed
     hint: storage: {class: standard}   # in the profile

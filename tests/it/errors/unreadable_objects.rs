@@ -1,5 +1,6 @@
 //! Unreadable objects are unknown. No command reports them as missing.
 
+use crate::fixtures::releases::before_init;
 use crate::harness::world::{SECRETS_FILE, World};
 
 const EXPIRED: &str = "error: You must be logged in to the server (Unauthorized)";
@@ -24,7 +25,7 @@ fn credentials_show_does_not_report_an_unread_secret_as_missing() {
 
 #[test]
 fn init_does_not_report_unread_storage_classes_as_missing() {
-    let world = crate::init::world();
+    let world = before_init();
     world.respond("kubectl *", 1, r#"{"items":[]}"#, EXPIRED);
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
     assert!(

@@ -2,22 +2,9 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::time::{Duration, Instant};
 
+use crate::fixtures::processes::{has_ended, until};
 use crate::harness::world::World;
-
-/// Repeats the check until it returns a value.
-#[track_caller]
-pub fn until<T>(what: &str, look: impl Fn() -> Option<T>) -> T {
-    let end = Instant::now() + Duration::from_secs(60);
-    while Instant::now() < end {
-        if let Some(seen) = look() {
-            return seen;
-        }
-        std::thread::yield_now();
-    }
-    panic!("{what}: not within a minute");
-}
 
 /// Makes this program hang and save its process ID.
 fn hangs(world: &World, program: &str) {
@@ -25,12 +12,6 @@ fn hangs(world: &World, program: &str) {
     world.remove(&path);
     world.write(&path, "#!/bin/sh\necho $$ >\"$0.pid\"\nexec /bin/sleep 300\n");
     fs::set_permissions(world.path(&path), fs::Permissions::from_mode(0o755)).unwrap();
-}
-
-/// Returns whether the process has exited. It remains a zombie until its new parent reaps it.
-pub fn has_ended(pid: &str) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']))
 }
 
 #[test]

@@ -3,42 +3,17 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::messages::{
+    READ_CONTENTS, broker_contents, contents_after_boot, idle_contents, queue_contents, with_fields,
+};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
-pub const CONTENTS: &str = "kubectl * exec *mqctl_contents:read*";
 const CLAIMS: &str = "kubectl * get persistentvolumeclaims --output *";
 
 /// The short timeout cuts off the wait for counts that may be lagging.
 const RESTART: [&str; 7] = ["restart", "prodmq", "--yes", "--timeout", "1s", "-o", "json"];
-
-/// A durable classic queue on the first broker, without consumers.
-pub fn queue(name: &str, messages: u64) -> Value {
-    json!({
-        "vhost": "/", "type": "classic", "broker": "rabbit@prodmq-0",
-        "names": [name], "counts": [[messages, 0]],
-    })
-}
-
-pub(super) fn with(mut object: Value, fields: &Value) -> Value {
-    object.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-    object
-}
-
-pub(super) fn contents(queues: &[Value], activity: &Value) -> Value {
-    let brokers = PODS.map(|pod| format!("rabbit@{pod}"));
-    json!({"brokers": brokers, "vhosts": ["/"], "groups": queues, "activity": [activity]})
-}
-
-pub fn quiet(queues: &[Value]) -> Value {
-    contents(queues, &json!({"boot": 1}))
-}
-
-/// The counters of a broker that has restarted.
-pub fn after_boot(queues: &[Value], counters: &Value) -> Value {
-    contents(queues, &with(json!({"boot": 2}), counters))
-}
 
 fn by_queue(name: &str, count: u64) -> Value {
     json!({"vhosts": ["/"], "names": [name], "counts": [count]})
@@ -46,14 +21,14 @@ fn by_queue(name: &str, count: u64) -> Value {
 
 fn changing(before: &Value, after: &Value) -> World {
     let world = World::installed();
-    world.answer_once(CONTENTS, before);
-    world.answer(CONTENTS, after);
+    world.answer_once(READ_CONTENTS, before);
+    world.answer(READ_CONTENTS, after);
     world
 }
 
 pub(super) fn claim(ordinal: usize, metadata: &Value) -> Value {
     let mut claim = objects::claim(&format!("data-prodmq-{ordinal}"));
-    claim["metadata"] = with(claim["metadata"].take(), metadata);
+    claim["metadata"] = with_fields(claim["metadata"].take(), metadata);
     claim
 }
 
@@ -81,9 +56,13 @@ fn says_what_it_has_checked() {
 #[test]
 fn names_everything_that_is_missing() {
     let world = || {
-        let before = quiet(&[queue("orders", 200), queue("mails", 7), queue("empty", 0)]);
-        let before = with(before, &json!({"vhosts": ["/", "shop"]}));
-        let world = changing(&before, &quiet(&[queue("mails", 2)]));
+        let before = idle_contents(&[
+            queue_contents("orders", 200),
+            queue_contents("mails", 7),
+            queue_contents("empty", 0),
+        ]);
+        let before = with_fields(before, &json!({"vhosts": ["/", "shop"]}));
+        let world = changing(&before, &idle_contents(&[queue_contents("mails", 2)]));
 
         let old = [0, 1, 2].map(|ordinal| claim(ordinal, &json!({"uid": "old"})));
         let terminating = json!({"uid": "old", "deletionTimestamp": "2026-11-22T12:03:00Z"});
@@ -123,7 +102,7 @@ fn names_everything_that_is_missing() {
 
 #[test]
 fn the_hint_runs_as_printed() {
-    let world = changing(&quiet(&[queue("orders", 200)]), &quiet(&[]));
+    let world = changing(&idle_contents(&[queue_contents("orders", 200)]), &idle_contents(&[]));
     let run = world.run(&RESTART).assert_exit(3);
 
     let hint = run.hint_with(" doctor ");
@@ -139,8 +118,13 @@ fn traffic_in_other_queues_excuses_no_loss() {
         "delivered": 9000, "deliveries": by_queue("busy", 9000),
         "expired": [{"type": "classic", "deadLettered": true, "count": 9000}],
     });
-    let before = quiet(&[queue("emptied", 200), queue("gone", 5), queue("busy", 900)]);
-    let after = after_boot(&[queue("emptied", 0), queue("busy", 0)], &traffic);
+    let before = idle_contents(&[
+        queue_contents("emptied", 200),
+        queue_contents("gone", 5),
+        queue_contents("busy", 900),
+    ]);
+    let after =
+        contents_after_boot(&[queue_contents("emptied", 0), queue_contents("busy", 0)], &traffic);
 
     let missing = comparison(&changing(&before, &after), 3)["missing"].take();
     let names: Vec<&Value> = missing.as_array().unwrap().iter().map(|lost| &lost["name"]).collect();
@@ -149,9 +133,15 @@ fn traffic_in_other_queues_excuses_no_loss() {
 
 #[test]
 fn a_consumer_does_not_excuse_a_backlog_that_was_never_delivered() {
-    let before = quiet(&[with(queue("orders", 0), &json!({"counts": [[1_000_000, 1]]}))]);
+    let before = idle_contents(&[with_fields(
+        queue_contents("orders", 0),
+        &json!({"counts": [[1_000_000, 1]]}),
+    )]);
     let traffic = |delivered: u64| {
-        after_boot(&[], &json!({"openConnections": 1, "deletedQueues": 1, "delivered": delivered}))
+        contents_after_boot(
+            &[],
+            &json!({"openConnections": 1, "deletedQueues": 1, "delivered": delivered}),
+        )
     };
 
     assert_eq!(comparison(&changing(&before, &traffic(20)), 3)["missing"][0]["name"], "orders");
@@ -159,7 +149,7 @@ fn a_consumer_does_not_excuse_a_backlog_that_was_never_delivered() {
 }
 
 pub(super) fn consumed(name: &str, messages: u64) -> Value {
-    with(queue(name, 0), &json!({"counts": [[messages, 1]]}))
+    with_fields(queue_contents(name, 0), &json!({"counts": [[messages, 1]]}))
 }
 
 pub(super) fn delivering(name: &str, count: u64) -> Value {
@@ -168,21 +158,25 @@ pub(super) fn delivering(name: &str, count: u64) -> Value {
 
 #[test]
 fn ordinary_traffic_is_no_loss() {
-    let ttl = |messages| with(queue("q", messages), &json!({"hasTtl": true}));
-    let limited = with(queue("q", 10), &json!({"hasLimit": true}));
+    let ttl = |messages| with_fields(queue_contents("q", messages), &json!({"hasTtl": true}));
+    let limited = with_fields(queue_contents("q", 10), &json!({"hasLimit": true}));
     let expired = json!({"expired": [{"type": "classic", "deadLettered": false, "count": 45}]});
 
     for (before, after, counters) in [
-        (consumed("q", 50), queue("q", 0), delivering("q", 50)),
-        (queue("q", 50), consumed("q", 0), delivering("q", 50)),
-        (queue("q", 50), queue("q", 40), delivering("q", 10)),
+        (consumed("q", 50), queue_contents("q", 0), delivering("q", 50)),
+        (queue_contents("q", 50), consumed("q", 0), delivering("q", 50)),
+        (queue_contents("q", 50), queue_contents("q", 40), delivering("q", 10)),
         // The broker took the count of its last deliveries with it.
         (consumed("q", 9000), consumed("q", 6000), delivering("q", 2000)),
         (ttl(50), ttl(5), expired),
-        (queue("q", 50), limited, json!({"overflowed": 40})),
+        (queue_contents("q", 50), limited, json!({"overflowed": 40})),
     ] {
-        let temporary = with(queue("auto-delete", 50), &json!({"isTemporary": true}));
-        let world = changing(&quiet(&[before, temporary]), &after_boot(&[after], &counters));
+        let temporary =
+            with_fields(queue_contents("auto-delete", 50), &json!({"isTemporary": true}));
+        let world = changing(
+            &idle_contents(&[before, temporary]),
+            &contents_after_boot(&[after], &counters),
+        );
 
         let comparison = comparison(&world, 0);
         assert_eq!((&comparison["queues"], &comparison["warnings"]), (&json!(1), &json!([])));
@@ -191,12 +185,16 @@ fn ordinary_traffic_is_no_loss() {
 
 #[test]
 fn a_slow_consumer_a_long_ttl_and_a_limit_excuse_no_loss() {
-    let orders =
-        |messages| [with(consumed("orders", messages), &json!({"hasTtl": true, "hasLimit": true}))];
-    let before = contents(&orders(960), &with(delivering("orders", 70_000), &json!({"boot": 1})));
-    let before = with(before, &json!({"expiries": [[["/", "orders"], 3600]]}));
+    let orders = |messages| {
+        [with_fields(consumed("orders", messages), &json!({"hasTtl": true, "hasLimit": true}))]
+    };
+    let before = broker_contents(
+        &orders(960),
+        &with_fields(delivering("orders", 70_000), &json!({"boot": 1})),
+    );
+    let before = with_fields(before, &json!({"expiries": [[["/", "orders"], 3600]]}));
 
-    let world = changing(&before, &after_boot(&orders(0), &delivering("orders", 1)));
+    let world = changing(&before, &contents_after_boot(&orders(0), &delivering("orders", 1)));
     assert_eq!(comparison(&world, 3)["missing"][0]["before"], 960);
 }
 
@@ -204,14 +202,14 @@ fn a_slow_consumer_a_long_ttl_and_a_limit_excuse_no_loss() {
 fn a_job_may_read_and_delete_its_queue_between_two_samples() {
     let jobs = json!({"boot": 1, "openConnections": 1, "deletedQueues": 3, "delivered": 30});
     for (name, messages, exit_code) in [("job.4f", 9, 0), ("job.4f", 900, 3), ("audit", 9, 3)] {
-        let before = contents(&[queue(name, messages)], &jobs);
-        comparison(&changing(&before, &after_boot(&[], &json!({}))), exit_code);
+        let before = broker_contents(&[queue_contents(name, messages)], &jobs);
+        comparison(&changing(&before, &contents_after_boot(&[], &json!({}))), exit_code);
     }
 
     for (name, exit_code) in [("job.4f", 0), ("audit", 3)] {
-        let uncounted = with(queue(name, 0), &json!({"counts": [null]}));
+        let uncounted = with_fields(queue_contents(name, 0), &json!({"counts": [null]}));
         comparison(
-            &changing(&contents(&[uncounted], &jobs), &after_boot(&[], &json!({}))),
+            &changing(&broker_contents(&[uncounted], &jobs), &contents_after_boot(&[], &json!({}))),
             exit_code,
         );
     }
@@ -220,13 +218,15 @@ fn a_job_may_read_and_delete_its_queue_between_two_samples() {
 #[test]
 fn claims_success_only_for_the_queues_that_it_checked() {
     let line = |others: &[Value]| {
-        let all =
-            |messages| [others, &[with(queue("ttl", messages), &json!({"hasTtl": true}))]].concat();
-        let world = changing(&quiet(&all(50)), &after_boot(&all(0), &json!({})));
+        let all = |messages| {
+            [others, &[with_fields(queue_contents("ttl", messages), &json!({"hasTtl": true}))]]
+                .concat()
+        };
+        let world = changing(&idle_contents(&all(50)), &contents_after_boot(&all(0), &json!({})));
         world.run(&RESTART[..5]).assert_exit(0).comparison
     };
 
-    assert!(line(&[queue("orders", 7)]).contains("1 of 2 durable queues and 7 messages"));
+    assert!(line(&[queue_contents("orders", 7)]).contains("1 of 2 durable queues and 7 messages"));
     assert!(line(&[]).ends_with("s Checked 3 volumes; didn't compare messages\n"));
 }
 
@@ -239,11 +239,12 @@ fn interrupted(before: &Value, after: &Value) -> World {
 #[test]
 fn a_queue_that_shrank_across_an_unwatched_restart_is_unknown() {
     let in_database =
-        |contents, id: u64| with(contents, &json!({"database": {"id": id, "boots": {}}}));
+        |contents, id: u64| with_fields(contents, &json!({"database": {"id": id, "boots": {}}}));
     let rerun = |kind: &str, database, exit_code| {
-        let reports = |messages| [with(queue("reports", messages), &json!({"type": kind}))];
-        let before = in_database(quiet(&reports(500)), 7);
-        let after = in_database(after_boot(&reports(0), &json!({})), database);
+        let reports =
+            |messages| [with_fields(queue_contents("reports", messages), &json!({"type": kind}))];
+        let before = in_database(idle_contents(&reports(500)), 7);
+        let after = in_database(contents_after_boot(&reports(0), &json!({})), database);
         comparison(&interrupted(&before, &after), exit_code)
     };
 
@@ -258,7 +259,10 @@ fn a_queue_that_shrank_across_an_unwatched_restart_is_unknown() {
 
 #[test]
 fn a_rerun_reports_a_loss_from_the_interrupted_run_once() {
-    let world = interrupted(&quiet(&[queue("orders", 200)]), &quiet(&[queue("orders", 0)]));
+    let world = interrupted(
+        &idle_contents(&[queue_contents("orders", 200)]),
+        &idle_contents(&[queue_contents("orders", 0)]),
+    );
 
     // A second interruption must not replace the first baseline.
     world.run_killed("kill/before", "* delete *pod/prodmq-*", &RESTART);
@@ -271,7 +275,7 @@ fn a_rerun_reports_a_loss_from_the_interrupted_run_once() {
 
 #[test]
 fn a_rerun_with_nothing_left_to_change_still_checks() {
-    let killed = interrupted(&quiet(&[queue("orders", 200)]), &quiet(&[]));
+    let killed = interrupted(&idle_contents(&[queue_contents("orders", 200)]), &idle_contents(&[]));
     let saved = killed.journal()["dataBefore"].take();
     let upgrade = ["upgrade", "prodmq", "--yes", "--timeout", "1s"];
 
@@ -282,23 +286,23 @@ fn a_rerun_with_nothing_left_to_change_still_checks() {
     world.run(&upgrade).assert_exit(3);
     world.run(&upgrade).assert_exit(0);
 
-    world.record("dataBefore", &with(saved, &json!({"time": "2020-01-01T00:00:00Z"})));
+    world.record("dataBefore", &with_fields(saved, &json!({"time": "2020-01-01T00:00:00Z"})));
     assert!(world.run(&upgrade).assert_exit(0).stderr.contains("too late"));
 }
 
 #[test]
 fn a_rerun_accounts_for_deliveries_in_between() {
-    let after = after_boot(&[queue("orders", 0)], &delivering("orders", 200));
-    let world = interrupted(&quiet(&[consumed("orders", 200)]), &after);
+    let after = contents_after_boot(&[queue_contents("orders", 0)], &delivering("orders", 200));
+    let world = interrupted(&idle_contents(&[consumed("orders", 200)]), &after);
     assert_eq!(comparison(&world, 0)["warnings"], json!([]));
 }
 
 #[test]
 fn the_journal_keeps_the_longest_queues_whatever_their_names() {
     let mut queues: Vec<Value> =
-        (0..400).map(|size| queue(&format!("{size:0>250}"), size)).collect();
-    queues.push(queue("\u{1b}[2J", 9000));
-    let world = interrupted(&quiet(&queues), &quiet(&queues));
+        (0..400).map(|size| queue_contents(&format!("{size:0>250}"), size)).collect();
+    queues.push(queue_contents("\u{1b}[2J", 9000));
+    let world = interrupted(&idle_contents(&queues), &idle_contents(&queues));
 
     let saved = world.journal()["dataBefore"].take();
     assert!(saved.to_string().len() < 100_000);
@@ -308,11 +312,11 @@ fn the_journal_keeps_the_longest_queues_whatever_their_names() {
 
 #[test]
 fn a_forged_baseline_hides_no_loss() {
-    let empty = quiet(&[queue("orders", 0)]);
+    let empty = idle_contents(&[queue_contents("orders", 0)]);
     let mut forged = interrupted(&empty, &empty).journal()["dataBefore"].take();
     forged["queues"][0]["pace"] = json!(u64::MAX);
 
-    let world = changing(&quiet(&[queue("orders", 200)]), &empty);
+    let world = changing(&idle_contents(&[queue_contents("orders", 200)]), &empty);
     world.record("dataBefore", &forged);
     assert_eq!(comparison(&world, 3)["missing"][0]["before"], 200);
 }
@@ -324,38 +328,49 @@ fn names_queues_that_it_cannot_judge() {
         assert!(comparison["warnings"][0].as_str().unwrap().ends_with(": `q`"), "{comparison}");
         comparison["inconclusive"][0]["reason"].clone()
     };
-    let (full, empty) = (quiet(&[queue("q", 50)]), [queue("q", 0)]);
+    let (full, empty) = (idle_contents(&[queue_contents("q", 50)]), [queue_contents("q", 0)]);
 
     let expired = json!({"expired": [{"type": "classic", "deadLettered": false, "count": 48}]});
-    assert_eq!(reason(&full, &after_boot(&empty, &expired)), "possiblyExpired");
-    assert_eq!(reason(&full, &after_boot(&empty, &json!({"delivered": 50}))), "possiblyConsumed");
+    assert_eq!(reason(&full, &contents_after_boot(&empty, &expired)), "possiblyExpired");
+    assert_eq!(
+        reason(&full, &contents_after_boot(&empty, &json!({"delivered": 50}))),
+        "possiblyConsumed"
+    );
 
-    let polled = contents(&[queue("q", 50)], &json!({"boot": 1, "deliveries": by_queue("q", 3)}));
-    assert_eq!(reason(&polled, &after_boot(&empty, &json!({}))), "possiblyConsumed");
+    let polled = broker_contents(
+        &[queue_contents("q", 50)],
+        &json!({"boot": 1, "deliveries": by_queue("q", 3)}),
+    );
+    assert_eq!(reason(&polled, &contents_after_boot(&empty, &json!({}))), "possiblyConsumed");
 
     let deleted = json!({"openedConnections": 1, "deletedQueues": 1});
-    assert_eq!(reason(&quiet(&empty), &after_boot(&[], &deleted)), "probablyDeletedByClient");
+    assert_eq!(
+        reason(&idle_contents(&empty), &contents_after_boot(&[], &deleted)),
+        "probablyDeletedByClient"
+    );
 
-    let silent = quiet(&[with(queue("q", 0), &json!({"counts": [null]}))]);
+    let silent = idle_contents(&[with_fields(queue_contents("q", 0), &json!({"counts": [null]}))]);
     assert_eq!(reason(&full, &silent), "unresponsiveAfter");
     assert_eq!(reason(&silent, &full), "unresponsiveBefore");
 }
 
 #[test]
 fn a_stream_cannot_shrink_by_being_read() {
-    let stream = |messages| with(queue("log", messages), &json!({"type": "stream"}));
+    let stream =
+        |messages| with_fields(queue_contents("log", messages), &json!({"type": "stream"}));
     let reading = json!({"consumers": by_queue("log", 1)});
 
-    let world = changing(&quiet(&[stream(50)]), &after_boot(&[stream(0)], &reading));
+    let world =
+        changing(&idle_contents(&[stream(50)]), &contents_after_boot(&[stream(0)], &reading));
     assert_eq!(comparison(&world, 3)["missing"][0]["name"], "log");
 }
 
 #[test]
 fn waits_for_counts_that_lag_after_a_boot() {
     let world = World::installed();
-    world.answer_once(CONTENTS, &quiet(&[queue("orders", 200)]));
-    world.answer_once(CONTENTS, &quiet(&[queue("orders", 0)]));
-    world.answer(CONTENTS, &quiet(&[queue("orders", 200)]));
+    world.answer_once(READ_CONTENTS, &idle_contents(&[queue_contents("orders", 200)]));
+    world.answer_once(READ_CONTENTS, &idle_contents(&[queue_contents("orders", 0)]));
+    world.answer(READ_CONTENTS, &idle_contents(&[queue_contents("orders", 200)]));
 
     let report = world.run(&["restart", "prodmq", "--yes", "-o", "json"]).assert_exit(0).json();
     assert_eq!(report["comparison"]["messages"], 200);
@@ -378,7 +393,10 @@ fn a_moved_volume_and_an_unbound_claim_are_no_loss() {
 
 #[test]
 fn compares_after_a_failed_step() {
-    let world = changing(&quiet(&[queue("orders", 200)]), &quiet(&[queue("orders", 0)]));
+    let world = changing(
+        &idle_contents(&[queue_contents("orders", 200)]),
+        &idle_contents(&[queue_contents("orders", 0)]),
+    );
     world.respond("kubectl * delete *pod/prodmq-1*", 1, "", "Error from server: no");
 
     let report = world.run(&RESTART).assert_exit(3).json();
@@ -398,7 +416,7 @@ fn reports_no_success_above_an_error() {
 #[test]
 fn compares_the_volumes_if_the_brokers_cannot_be_asked() {
     let world = World::installed();
-    world.respond(CONTENTS, 1, "", "Error from server (Forbidden): cannot create pods/exec");
+    world.respond(READ_CONTENTS, 1, "", "Error from server (Forbidden): cannot create pods/exec");
     world.respond(CLAIMS, 1, "", "Error from server (Forbidden): cannot list");
 
     let comparison = comparison(&world, 0);

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::comparison::{
-    CONTENTS, after_boot, change_claims, claim, consumed, contents, delivering, error_of, queue,
-    quiet, with,
+use super::comparison::{change_claims, claim, consumed, delivering, error_of};
+use crate::fixtures::messages::{
+    READ_CONTENTS, broker_contents, contents_after_boot, idle_contents, queue_contents, with_fields,
 };
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
@@ -19,24 +19,24 @@ fn run(world: &World, command: &str) -> Transcript {
 
 fn shut_down(commands: &[&str], before: &Value, after: &Value) -> World {
     let world = World::installed();
-    world.answer_once(CONTENTS, before);
+    world.answer_once(READ_CONTENTS, before);
     for command in commands {
         run(&world, command).assert_exit(0);
     }
-    world.answer(CONTENTS, after);
+    world.answer(READ_CONTENTS, after);
     world
 }
 
 fn orders(messages: u64) -> Value {
-    quiet(&[queue("orders", messages)])
+    idle_contents(&[queue_contents("orders", messages)])
 }
 
 fn in_database(contents: Value, id: u64, boots: u64) -> Value {
-    with(contents, &json!({"database": {"id": id, "boots": {"rabbit@prodmq-0": boots}}}))
+    with_fields(contents, &json!({"database": {"id": id, "boots": {"rabbit@prodmq-0": boots}}}))
 }
 
 fn edit_baseline(world: &World, fields: &Value) {
-    world.record("dataBefore", &with(world.journal()["dataBefore"].take(), fields));
+    world.record("dataBefore", &with_fields(world.journal()["dataBefore"].take(), fields));
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn says_that_the_messages_are_back() {
 #[test]
 fn reports_an_emptied_volume_once() {
     for (down, up) in ROUND_TRIPS {
-        let world = shut_down(down, &orders(100), &quiet(&[]));
+        let world = shut_down(down, &orders(100), &idle_contents(&[]));
 
         let first = run(&world, up).assert_exit(3);
         assert!(error_of(&first).contains("`orders` is gone, along with 100 messages"), "{first}");
@@ -76,8 +76,11 @@ fn a_crash_during_the_start_does_not_excuse_a_loss() {
 
 #[test]
 fn another_shutdown_does_not_hide_an_unreported_loss() {
-    let world =
-        shut_down(&["delete"], &in_database(orders(100), 7, 4), &in_database(quiet(&[]), 8, 1));
+    let world = shut_down(
+        &["delete"],
+        &in_database(orders(100), 7, 4),
+        &in_database(idle_contents(&[]), 8, 1),
+    );
     world.run_killed(
         "kill/after",
         "helm upgrade * --history-max *",
@@ -91,11 +94,15 @@ fn another_shutdown_does_not_hide_an_unreported_loss() {
 #[test]
 fn a_long_shutdown_excuses_expired_messages_but_not_a_consumer() {
     for (has_ttl, exit_code) in [(true, 0), (false, 3)] {
-        let orders = |messages| [with(consumed("orders", messages), &json!({"hasTtl": has_ttl}))];
-        let before = contents(&orders(9000), &with(delivering("orders", 5), &json!({"boot": 1})));
-        let before = with(before, &json!({"expiries": [[["/", "orders"], 86400]]}));
+        let orders =
+            |messages| [with_fields(consumed("orders", messages), &json!({"hasTtl": has_ttl}))];
+        let before = broker_contents(
+            &orders(9000),
+            &with_fields(delivering("orders", 5), &json!({"boot": 1})),
+        );
+        let before = with_fields(before, &json!({"expiries": [[["/", "orders"], 86400]]}));
 
-        let world = shut_down(&["stop"], &before, &after_boot(&orders(0), &json!({})));
+        let world = shut_down(&["stop"], &before, &contents_after_boot(&orders(0), &json!({})));
         edit_baseline(&world, &json!({"time": "2020-01-01T00:00:00Z"}));
         run(&world, "start").assert_exit(exit_code);
     }
@@ -104,12 +111,12 @@ fn a_long_shutdown_excuses_expired_messages_but_not_a_consumer() {
 #[test]
 fn remembers_what_was_consumed_during_the_shutdown() {
     let world = World::installed();
-    let counters = |count| with(delivering("orders", count), &json!({"boot": 1}));
-    world.answer_once(CONTENTS, &contents(&[consumed("orders", 9000)], &counters(1)));
+    let counters = |count| with_fields(delivering("orders", count), &json!({"boot": 1}));
+    world.answer_once(READ_CONTENTS, &broker_contents(&[consumed("orders", 9000)], &counters(1)));
     world.answer_once("kubectl * exec *mqctl_activity:sample*", &json!([counters(9001)]));
     run(&world, "stop").assert_exit(0);
 
-    world.answer(CONTENTS, &after_boot(&[queue("orders", 0)], &json!({})));
+    world.answer(READ_CONTENTS, &contents_after_boot(&[queue_contents("orders", 0)], &json!({})));
     let start = run(&world, "start").assert_exit(0);
     assert!(start.comparison.contains("No unexpected loss"), "{start}");
 }
@@ -127,7 +134,7 @@ fn only_a_new_database_is_a_loss_after_someone_else_ran_the_brokers() {
     for (id, exit_code, words) in [(7, 0, "have run since the shutdown"), (8, 3, "is gone")] {
         let world = World::installed();
         world.record("dataBefore", &saved);
-        world.answer(CONTENTS, &in_database(quiet(&[]), id, 5));
+        world.answer(READ_CONTENTS, &in_database(idle_contents(&[]), id, 5));
 
         let start = run(&world, "start").assert_exit(exit_code);
         assert!(start.stderr.contains(words), "{start}");
@@ -149,7 +156,7 @@ fn a_new_claim_explains_a_loss_but_is_none_itself() {
 #[test]
 fn an_unreadable_baseline_blocks_nothing() {
     for damage in [json!({"queues": "many"}), json!({"vhosts": ["\u{1b}[2J"]})] {
-        let world = shut_down(&["delete"], &orders(100), &quiet(&[]));
+        let world = shut_down(&["delete"], &orders(100), &idle_contents(&[]));
         edit_baseline(&world, &damage);
 
         let install = run(&world, "install").assert_exit(0);
@@ -166,7 +173,7 @@ fn the_baseline_survives_interruptions() {
         world.run_killed(moment, "helm *uninstall *", &["delete", "prodmq", "--yes"]);
         run(&world, "delete").assert_exit(0);
 
-        world.answer(CONTENTS, &quiet(&[]));
+        world.answer(READ_CONTENTS, &idle_contents(&[]));
         world.run_killed(moment, "helm *upgrade *", &["install", "prodmq", "--yes"]);
         run(&world, "install").assert_exit(3);
     }
@@ -185,7 +192,7 @@ fn the_baseline_survives_a_failed_install() {
 
 #[test]
 fn a_purge_discards_the_baseline() {
-    let world = shut_down(&["delete"], &orders(100), &quiet(&[]));
+    let world = shut_down(&["delete"], &orders(100), &idle_contents(&[]));
     world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     run(&world, "install").assert_exit(0);
 }

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::releases::wanting_more_memory;
 use crate::harness::objects::{self, PASSWORD};
 use crate::harness::world::{JOURNAL, PROFILE, World};
-use crate::upgrade::more_memory;
 
 fn entries(world: &World) -> Vec<Value> {
     let run = world.run(&["history", "prodmq", "-o", "json"]).assert_exit(0);
@@ -42,7 +42,7 @@ fn shows_who_did_what_and_how_it_ended() {
 
 #[test]
 fn shows_the_old_values_of_the_profile_without_secrets() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     let values = format!("values: {{podLabels: {{a: old, b: {PASSWORD}}}}}");
     record_profile(&world, &format!("{PROFILE}{values}\n"));
     world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);

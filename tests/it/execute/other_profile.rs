@@ -3,8 +3,9 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::plain_helm::{STABLE, plain, stable, text};
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS, base64};
-use crate::harness::plain_helm::{STABLE, plain, stable, text};
 use crate::harness::world::{PROFILE, World};
 
 const MISMATCH: &str = "release `prodmq` belongs to profile `prodmq`, not `dev`";
@@ -124,7 +125,7 @@ fn any_other_mismatch_points_to_the_context_too() {
 
 #[test]
 fn doctor_points_to_the_context_if_the_password_is_rejected() {
-    let world = crate::doctor::probed(production());
+    let world = with_doctor_probes(production());
     for file in PODS.map(|pod| format!("cluster/probe.{pod}")) {
         world.write(&file, &text(&world, &file).replace(r#""login":true"#, r#""login":false"#));
     }

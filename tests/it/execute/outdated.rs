@@ -3,14 +3,12 @@
 use rexpect::ReadUntil;
 use serde_json::{Value, json};
 
-use crate::cli::prompts::{at_terminal, to_the_end};
-use crate::definitions::sync::{answer_counts, with_removed_queue};
+use crate::fixtures::migrations::ready_to_migrate;
+use crate::fixtures::outages::{all_brokers_waiting, one_volume_lost};
+use crate::fixtures::queues::{set_removed_queue_depth, with_queues, with_removed_queue};
+use crate::fixtures::terminal::{at_terminal, read_until_exit};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::{PROFILE, World};
-use crate::lifecycle::restart::with_queues;
-use crate::migrate::leaving;
-use crate::recover::prompts::one_volume_lost;
-use crate::recover::trap;
 
 const NAME_PROMPT: &str = "Type the release name to continue";
 const CHANGED: &str = "has changed since the plan was made (";
@@ -31,7 +29,7 @@ fn agree_too_late(world: &World, args: &[&str], meanwhile: impl FnOnce()) -> Str
 
     // Decline the new plan, if there is one.
     session.send_line("n").ok();
-    let (output, _) = to_the_end(session);
+    let (output, _) = read_until_exit(session);
     let calls = world.calls();
     let change = calls.iter().find(|call| !call.is_read() && !call.is_lease_call());
     assert!(change.is_none(), "{args:?} ran {}\n{output}", change.unwrap());
@@ -99,7 +97,7 @@ fn an_installation_does_not_run_over_another_one() {
 
 #[test]
 fn a_recovery_leaves_brokers_alone_that_have_started_meanwhile() {
-    let world = trap();
+    let world = all_brokers_waiting();
     let start = || world.object("pod.prodmq-0", &objects::pod(PODS[0], &objects::running(true)));
     let args = ["recover", "prodmq", "--strategy", "auto"];
     assert_eq!(agree_too_late(&world, &args, start), "Pod prodmq-0");
@@ -115,7 +113,7 @@ fn a_recovery_gives_up_no_broker_that_has_started_meanwhile() {
 
 #[test]
 fn a_migration_compares_the_old_release_too() {
-    let world = leaving();
+    let world = ready_to_migrate();
     let upgrade = || edit(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(7));
     let changed = agree_too_late(
         &world,
@@ -129,11 +127,11 @@ fn a_migration_compares_the_old_release_too() {
 fn pruning_spares_a_queue_that_has_received_messages_meanwhile() {
     let world = with_removed_queue();
     world.remove("rules/0");
-    answer_counts(&world, 0);
+    set_removed_queue_depth(&world, 0);
 
     let publish = || {
         world.remove("rules/0");
-        answer_counts(&world, 3);
+        set_removed_queue_depth(&world, 3);
     };
     let changed = agree_too_late(&world, &["definitions", "sync", "prodmq", "--prune"], publish);
     assert_eq!(changed, r#"step "Delete definitions""#);
@@ -160,7 +158,7 @@ fn a_new_status_of_an_object_is_no_change() {
     });
     session.send_line("y").unwrap();
 
-    let (output, code) = to_the_end(session);
+    let (output, code) = read_until_exit(session);
     assert!(code == 0 && !output.contains(CHANGED), "{output}");
 }
 

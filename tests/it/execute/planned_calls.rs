@@ -1,9 +1,9 @@
 //! A plan shows every call that changes something, and its hints target the same cluster.
 
+use crate::fixtures::migrations::ready_to_migrate;
+use crate::fixtures::outages::{majority_lost, one_volume_lost};
+use crate::fixtures::queues::with_queues;
 use crate::harness::world::{PROFILE, World};
-use crate::lifecycle::restart::with_queues;
-use crate::migrate::leaving;
-use crate::recover::prompts::{majority_lost, one_volume_lost};
 
 /// Returns the plan's calls as one string, without quotes.
 fn planned_calls(world: &World, args: &[&str]) -> String {
@@ -22,7 +22,7 @@ fn json_contains_every_call_that_the_run_makes() {
         (installed(), &["restart", "prodmq"]),
         (installed(), &["credentials", "rotate", "prodmq"]),
         (installed(), &["credentials", "rotate", "prodmq", "--cookie"]),
-        (leaving(), &["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next"]),
+        (ready_to_migrate(), &["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next"]),
         (one_volume_lost(), &["recover", "prodmq", "--strategy", "forget"]),
         (majority_lost(), &["recover", "prodmq", "--strategy", "khepri-standalone"]),
     ];

@@ -7,10 +7,10 @@ use std::process::Stdio;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
-use crate::doctor::probed;
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::releases::wanting_more_memory;
 use crate::harness::objects;
 use crate::harness::world::World;
-use crate::upgrade::more_memory;
 
 const STATUS: [&str; 2] = ["status", "prodmq"];
 const RESTART: [&str; 3] = ["restart", "prodmq", "--yes"];
@@ -184,7 +184,7 @@ fn changes_nothing_if_the_lock_was_taken_during_an_outage() {
 
 #[test]
 fn leaves_the_pending_revision_of_another_helm_alone() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     for status in ["deployed", "deployed", "pending-upgrade"] {
         world.respond_once("helm list *", &json!([objects::release(status, "1")]).to_string());
     }
@@ -222,7 +222,7 @@ fn a_deletion_is_done_only_when_the_object_is_gone() {
 
 #[test]
 fn a_viewer_gets_one_line_about_what_is_hidden() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     for (pattern, verb, kind) in [
         ("* json secret/*", "get", "secrets"),
         ("* json lease/*", "get", "leases"),

@@ -3,101 +3,21 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::cli::prompts::{at_terminal, to_the_end};
+use crate::fixtures::clients::{
+    CONSUMES_EMAILS, ClientActivity, SAMPLE_CLIENTS, change_clients, client_pod, client_sample,
+    mailer_pod,
+};
+use crate::fixtures::terminal::{at_terminal, read_until_exit};
 use crate::harness::world::{PROFILE, World};
-
-const CLIENTS: &str = "kubectl * exec *prodmq-0 *mqctl_traffic:sample*";
-const PODS: &str = "kubectl *get pods *--all-namespaces";
 
 /// The short timeout cuts off the wait.
 const RESTART: [&str; 5] = ["restart", "prodmq", "--yes", "--timeout", "1s"];
 
-#[derive(Clone, Copy)]
-enum Does {
-    Consume(&'static str),
-    /// Holds a message from `emails`, after acknowledging this many in ten minutes.
-    Work(u64),
-    Publish,
-    PublishOnce,
-    Nothing,
-}
-
-/// What a broker says about the clients at the addresses 10.0.0.N.
-fn clients(clients: &[(u8, Does)]) -> Value {
-    let mut sample = json!({
-        "members": ["rabbit@prodmq-0"], "hasStatistics": true,
-        "queues": [{"id": ["/", "emails"], "type": "quorum", "counts": {"ready": 60, "unacked": 0, "consumers": 0}}],
-    });
-    let (mut groups, mut consumers, mut publishers) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut pending, mut flows) = (Vec::new(), Vec::new());
-
-    for (host, does) in clients {
-        let (connection, channel) = (format!("connection{host}"), format!("channel{host}"));
-        let client = json!({"address": format!("10.0.0.{host}"), "user": "shop"});
-        groups.push(
-            json!({"client": client, "open": [connection], "ended": [], "refused": 0, "about": {}}),
-        );
-        sample["connections"]["channels"][&channel] = json!(connection);
-        sample["presence"]["connectedFor"][&connection] = json!(600);
-
-        let publisher = |messages| json!({"channel": channel, "messages": messages, "idleFor": 1});
-        match does {
-            Does::Consume(queue) => consumers.push(json!([channel, ["/", queue], 10])),
-            Does::Work(done) => {
-                let queue = ["/", "emails"];
-                let held = json!({"queue": queue, "messages": 1, "oldest": 0, "newest": 0});
-                consumers.push(json!([channel, queue, 1]));
-                pending.push(
-                    json!({"channel": channel, "held": [held], "uncommitted": 0, "bytes": 0}),
-                );
-                flows.push(json!(["acknowledged", channel, queue, [done, 0, 0]]));
-            }
-            Does::Publish => publishers.push(publisher(600)),
-            Does::PublishOnce => publishers.push(publisher(1)),
-            Does::Nothing => {}
-        }
-    }
-
-    sample["connections"]["clients"] = json!(groups);
-    sample["pending"] = json!(pending);
-    sample["flows"] = json!(flows);
-    sample["consumers"] = json!(consumers);
-    sample["presence"]["publishers"] = json!(publishers);
-    sample["presence"]["nonDurableQueues"] = json!([["/", "non-durable"]]);
-    sample
-}
-
-fn pod(host: u8, kind: &str, owner: &str) -> Value {
-    json!({
-        "metadata": {
-            "name": format!("{owner}-{host}"), "namespace": "shop", "labels": {"pod-template-hash": "5d"},
-            "ownerReferences": [{"kind": kind, "name": format!("{owner}-5d")}],
-        },
-        "spec": {"restartPolicy": if kind == "Job" { "Never" } else { "Always" }},
-        "status": {"phase": "Running", "hostIP": "192.168.0.1", "podIPs": [{"ip": format!("10.0.0.{host}")}]},
-    })
-}
-
-fn mailer(host: u8) -> Value {
-    pod(host, "ReplicaSet", "mailer")
-}
-
 /// Each pair holds the state before and after the restart.
-fn changing(connected: [&[(u8, Does)]; 2], pods: [&[Value]; 2]) -> World {
+fn changing(connected: [&[(u8, ClientActivity)]; 2], pods: [&[Value]; 2]) -> World {
     let world = World::installed();
-    add_change(&world, connected, pods);
+    change_clients(&world, connected, pods);
     world
-}
-
-fn add_change(world: &World, connected: [&[(u8, Does)]; 2], pods: [&[Value]; 2]) {
-    world.answer_once(CLIENTS, &clients(connected[0]));
-    world.answer(CLIENTS, &clients(connected[1]));
-
-    let other = pod(99, "StatefulSet", "database");
-    let [before, after] =
-        pods.map(|pods| json!({"items": ([pods, std::slice::from_ref(&other)].concat())}));
-    world.respond_once(PODS, &before.to_string());
-    world.respond(PODS, 0, &after.to_string(), "");
 }
 
 #[track_caller]
@@ -106,15 +26,12 @@ fn applications(world: &World, exit_code: i32) -> Value {
     run.json()["applications"].take()
 }
 
-const EMAILS: Does = Does::Consume("emails");
-
-pub fn lose_consumer(world: &World) {
-    add_change(world, [&[(1, EMAILS)], &[]], [&[mailer(1)], &[mailer(1)]]);
-}
-
 fn lost_mailer() -> World {
-    let pods = [mailer(1), pod(2, "StatefulSet", "checkout")];
-    changing([&[(1, EMAILS), (2, Does::Publish)], &[(2, Does::Publish)]], [&pods, &pods])
+    let pods = [mailer_pod(1), client_pod(2, "StatefulSet", "checkout")];
+    changing(
+        [&[(1, CONSUMES_EMAILS), (2, ClientActivity::Publish)], &[(2, ClientActivity::Publish)]],
+        [&pods, &pods],
+    )
 }
 
 #[test]
@@ -145,7 +62,7 @@ fn asks_before_the_next_broker() {
         let report = session.exp_string("Continue with the next broker?").unwrap();
         assert!(report.contains("deployment/mailer"), "{report}");
         session.send_line(answer).unwrap();
-        assert_eq!(to_the_end(session).1, exit_code);
+        assert_eq!(read_until_exit(session).1, exit_code);
 
         let deletions =
             world.calls().into_iter().filter(|call| call.fits("* delete *pod/prodmq-*"));
@@ -155,8 +72,11 @@ fn asks_before_the_next_broker() {
 
 #[test]
 fn notices_one_pod_of_several() {
-    let pods = [mailer(1), mailer(2)];
-    let world = changing([&[(1, EMAILS), (2, EMAILS)], &[(2, EMAILS)]], [&pods, &pods]);
+    let pods = [mailer_pod(1), mailer_pod(2)];
+    let world = changing(
+        [&[(1, CONSUMES_EMAILS), (2, CONSUMES_EMAILS)], &[(2, CONSUMES_EMAILS)]],
+        [&pods, &pods],
+    );
 
     let missing = applications(&world, 5)["missing"][0].take();
     assert_eq!(missing["stoppedConsuming"][0]["name"], "emails");
@@ -165,15 +85,15 @@ fn notices_one_pod_of_several() {
 
 #[test]
 fn pods_may_come_go_and_trade_queues() {
-    let bills = Does::Consume("bills");
-    let both = [mailer(1), mailer(2)];
+    let bills = ClientActivity::Consume("bills");
+    let both = [mailer_pod(1), mailer_pod(2)];
     for (after, pods) in [
         (&[(2, bills)][..], &both[1..]),
         (&[], &[]),
-        (&[(1, bills), (2, EMAILS)], &both),
-        (&[(3, EMAILS), (4, bills)], &[mailer(3), mailer(4)]),
+        (&[(1, bills), (2, CONSUMES_EMAILS)], &both),
+        (&[(3, CONSUMES_EMAILS), (4, bills)], &[mailer_pod(3), mailer_pod(4)]),
     ] {
-        let world = changing([&[(1, EMAILS), (2, bills)], after], [&both, pods]);
+        let world = changing([&[(1, CONSUMES_EMAILS), (2, bills)], after], [&both, pods]);
         let result = applications(&world, 0);
         assert_eq!((&result["missing"], &result["unconfirmed"]), (&json!([]), &json!([])));
     }
@@ -181,43 +101,47 @@ fn pods_may_come_go_and_trade_queues() {
 
 #[test]
 fn a_queue_that_was_deleted_needs_no_consumer() {
-    let pods = [mailer(1)];
+    let pods = [mailer_pod(1)];
     let change = |before, after| changing([&[(1, before)], after], [&pods, &pods]);
-    let (finished_job, next_job) = (Does::Consume("job-1"), [(1, Does::Consume("job-2"))]);
+    let (finished_job, next_job) =
+        (ClientActivity::Consume("job-1"), [(1, ClientActivity::Consume("job-2"))]);
 
     assert_eq!(applications(&change(finished_job, &next_job), 0)["missing"], json!([]));
-    applications(&change(Does::Consume("non-durable"), &next_job), 0);
+    applications(&change(ClientActivity::Consume("non-durable"), &next_job), 0);
     applications(&change(finished_job, &[]), 0);
 
     // That doesn't excuse a queue that still exists, or one that the restart itself removed.
-    applications(&change(EMAILS, &next_job), 5);
-    applications(&change(Does::Consume("non-durable"), &[(1, Does::Nothing)]), 5);
+    applications(&change(CONSUMES_EMAILS, &next_job), 5);
+    applications(
+        &change(ClientActivity::Consume("non-durable"), &[(1, ClientActivity::Nothing)]),
+        5,
+    );
 }
 
 #[test]
 fn an_idle_queue_is_not_mistaken_for_a_deleted_one() {
-    let (pods, reconnected) = ([mailer(1)], [(1, Does::Nothing)]);
+    let (pods, reconnected) = ([mailer_pod(1)], [(1, ClientActivity::Nothing)]);
     let world = World::installed();
 
     // A broker only lists an idle queue when it's asked for all queues.
-    let mut sample = clients(&reconnected);
+    let mut sample = client_sample(&reconnected);
     sample["queues"][0]["id"] = json!(["/", "idle"]);
     sample["queues"][0]["counts"]["ready"] = json!(0);
-    world.answer(&format!(r#"{CLIENTS}"queues":"all"*"#), &sample);
-    add_change(&world, [&[(1, Does::Consume("idle"))], &reconnected], [&pods, &pods]);
+    world.answer(&format!(r#"{SAMPLE_CLIENTS}"queues":"all"*"#), &sample);
+    change_clients(&world, [&[(1, ClientActivity::Consume("idle"))], &reconnected], [&pods, &pods]);
 
     applications(&world, 5);
 }
 
 #[test]
 fn a_new_pod_has_to_take_over() {
-    let world = changing([&[(1, EMAILS)], &[]], [&[mailer(1)], &[mailer(2)]]);
+    let world = changing([&[(1, CONSUMES_EMAILS)], &[]], [&[mailer_pod(1)], &[mailer_pod(2)]]);
     assert_eq!(applications(&world, 5)["missing"][0]["name"], "Deployment shop/mailer");
 }
 
 #[test]
 fn a_job_may_finish_but_not_fail() {
-    let job = pod(1, "Job", "import");
+    let job = client_pod(1, "Job", "import");
     let done_beside_sidecar = json!([{"name": "main", "state": {"terminated": {"exitCode": 0}}}]);
 
     for (field, value, exit_code) in [
@@ -227,38 +151,45 @@ fn a_job_may_finish_but_not_fail() {
     ] {
         let mut ended = job.clone();
         ended["status"][field] = value;
-        let world = changing([&[(1, EMAILS)], &[]], [std::slice::from_ref(&job), &[ended]]);
+        let world =
+            changing([&[(1, CONSUMES_EMAILS)], &[]], [std::slice::from_ref(&job), &[ended]]);
         assert_eq!(applications(&world, exit_code)["missing"][0]["fix"], Value::Null);
     }
 }
 
 #[test]
 fn a_job_may_succeed_at_its_second_attempt() {
-    let job = pod(1, "Job", "import");
-    let (mut first, mut second) = (job.clone(), pod(2, "Job", "import"));
+    let job = client_pod(1, "Job", "import");
+    let (mut first, mut second) = (job.clone(), client_pod(2, "Job", "import"));
     first["status"]["phase"] = json!("Failed");
     second["status"]["phase"] = json!("Succeeded");
 
-    applications(&changing([&[(1, EMAILS)], &[]], [&[job], &[first, second]]), 0);
+    applications(&changing([&[(1, CONSUMES_EMAILS)], &[]], [&[job], &[first, second]]), 0);
 }
 
 #[test]
 fn says_so_if_it_has_missed_the_clients_of_a_broker() {
-    let world = changing([&[(1, EMAILS)], &[(1, EMAILS)]], [&[mailer(1)], &[mailer(1)]]);
-    world.refuse_times(&CLIENTS.replace("prodmq-0", "prodmq-1"), 1, "out of time");
+    let world = changing(
+        [&[(1, CONSUMES_EMAILS)], &[(1, CONSUMES_EMAILS)]],
+        [&[mailer_pod(1)], &[mailer_pod(1)]],
+    );
+    world.refuse_times(&SAMPLE_CLIENTS.replace("prodmq-0", "prodmq-1"), 1, "out of time");
     assert!(applications(&world, 0)["unknown"].is_string());
 }
 
 #[test]
 fn only_a_steady_publisher_is_missed() {
-    let pods = [mailer(1)];
+    let pods = [mailer_pod(1)];
     let after = |before, after| changing([&[(1, before)], after], [&pods, &pods]);
 
     assert_eq!(
-        applications(&after(Does::Publish, &[]), 5)["missing"][0]["stoppedPublishing"],
+        applications(&after(ClientActivity::Publish, &[]), 5)["missing"][0]["stoppedPublishing"],
         true
     );
-    for world in [after(Does::PublishOnce, &[]), after(Does::Publish, &[(1, Does::Nothing)])] {
+    for world in [
+        after(ClientActivity::PublishOnce, &[]),
+        after(ClientActivity::Publish, &[(1, ClientActivity::Nothing)]),
+    ] {
         assert_eq!(applications(&world, 0)["unconfirmed"][0]["name"], "Deployment shop/mailer");
     }
 }
@@ -267,15 +198,15 @@ fn only_a_steady_publisher_is_missed() {
 fn a_client_outside_counts_if_it_leaves_a_queue_unattended() {
     let outside = |before, after| changing([&[(1, before)], after], [&[], &[]]);
 
-    applications(&outside(EMAILS, &[]), 5);
-    applications(&outside(EMAILS, &[(2, EMAILS)]), 0);
-    applications(&outside(Does::Publish, &[]), 0);
+    applications(&outside(CONSUMES_EMAILS, &[]), 5);
+    applications(&outside(CONSUMES_EMAILS, &[(2, CONSUMES_EMAILS)]), 0);
+    applications(&outside(ClientActivity::Publish, &[]), 0);
 }
 
 #[test]
 fn blames_no_application_if_a_broker_does_not_answer() {
     let world = lost_mailer();
-    world.answer_once("kubectl * exec *prodmq-1 *mqctl_traffic:sample*", &clients(&[]));
+    world.answer_once("kubectl * exec *prodmq-1 *mqctl_traffic:sample*", &client_sample(&[]));
     world.answer(
         "kubectl * exec *prodmq-2 *mqctl_traffic:sample*",
         &json!({"members": ["rabbit@prodmq-1"]}),
@@ -288,9 +219,9 @@ fn blames_no_application_if_a_broker_does_not_answer() {
 #[test]
 fn a_stop_expects_nobody_back() {
     let world = World::installed();
-    world.answer_once(CLIENTS, &clients(&[(1, EMAILS)]));
+    world.answer_once(SAMPLE_CLIENTS, &client_sample(&[(1, CONSUMES_EMAILS)]));
     for pod in ["prodmq-1", "prodmq-2"] {
-        world.answer_once(&CLIENTS.replace("prodmq-0", pod), &clients(&[]));
+        world.answer_once(&SAMPLE_CLIENTS.replace("prodmq-0", pod), &client_sample(&[]));
     }
     world.refuse("*mqctl_traffic:sample*", "pod not found");
 
@@ -300,7 +231,7 @@ fn a_stop_expects_nobody_back() {
 
 fn backing_off(host: u8) -> Value {
     let message = "back-off 2m40s restarting failed container=mailer";
-    let mut pod = mailer(host);
+    let mut pod = mailer_pod(host);
     pod["status"]["containerStatuses"] = json!([{
         "state": {"waiting": {"reason": "CrashLoopBackOff", "message": message}},
         "lastState": {"terminated": {"exitCode": 1, "finishedAt": jiff::Timestamp::now().to_string()}},
@@ -310,16 +241,16 @@ fn backing_off(host: u8) -> Value {
 
 #[test]
 fn a_back_off_a_start_and_a_long_job_are_only_warnings() {
-    let mut pending = mailer(2);
+    let mut pending = mailer_pod(2);
     pending["status"]["phase"] = json!("Pending");
 
     for (does, pod, reason) in [
-        (EMAILS, backing_off(1), "Kubernetes will restart it in about"),
-        (EMAILS, pending, "it's still starting"),
-        (Does::Work(3), mailer(1), "it may still be working"),
+        (CONSUMES_EMAILS, backing_off(1), "Kubernetes will restart it in about"),
+        (CONSUMES_EMAILS, pending, "it's still starting"),
+        (ClientActivity::Work(3), mailer_pod(1), "it may still be working"),
     ] {
         let run =
-            changing([&[(1, does)], &[]], [&[mailer(1)], &[pod]]).run(&RESTART).assert_exit(0);
+            changing([&[(1, does)], &[]], [&[mailer_pod(1)], &[pod]]).run(&RESTART).assert_exit(0);
         assert!(run.stderr.contains(&format!("shop/mailer isn't back yet; {reason}")), "{run}");
         assert!(!run.stderr.contains("fix:"), "{run}");
     }
@@ -327,27 +258,28 @@ fn a_back_off_a_start_and_a_long_job_are_only_warnings() {
 
 #[test]
 fn a_quick_consumer_is_not_in_a_long_job() {
-    let pods = [mailer(1)];
-    applications(&changing([&[(1, Does::Work(50_000))], &[]], [&pods, &pods]), 5);
+    let pods = [mailer_pod(1)];
+    applications(&changing([&[(1, ClientActivity::Work(50_000))], &[]], [&pods, &pods]), 5);
 }
 
 #[test]
 fn a_late_pod_does_not_cover_for_a_stuck_one() {
-    let pods = [mailer(1), mailer(2)];
-    let world = changing([&[(1, Does::Work(3)), (2, EMAILS)], &[]], [&pods, &pods]);
+    let pods = [mailer_pod(1), mailer_pod(2)];
+    let world =
+        changing([&[(1, ClientActivity::Work(3)), (2, CONSUMES_EMAILS)], &[]], [&pods, &pods]);
     assert_eq!(applications(&world, 5)["missing"][0]["fix"], Value::Null, "it would abort the job");
 }
 
 #[test]
 fn a_burst_or_a_brief_visit_is_not_expected_to_resume() {
-    let (pods, burst) = ([mailer(1)], clients(&[(1, Does::Publish)]));
-    let mut visit = clients(&[(1, EMAILS)]);
+    let (pods, burst) = ([mailer_pod(1)], client_sample(&[(1, ClientActivity::Publish)]));
+    let mut visit = client_sample(&[(1, CONSUMES_EMAILS)]);
     visit["presence"]["connectedFor"]["connection1"] = json!(0);
 
-    for (first_look, second_look) in [(burst, &[(1, Does::Publish)][..]), (visit, &[])] {
+    for (first_look, second_look) in [(burst, &[(1, ClientActivity::Publish)][..]), (visit, &[])] {
         let world = World::installed();
-        world.answer_once(CLIENTS, &first_look);
-        add_change(&world, [second_look, &[]], [&pods, &pods]);
+        world.answer_once(SAMPLE_CLIENTS, &first_look);
+        change_clients(&world, [second_look, &[]], [&pods, &pods]);
         applications(&world, 0);
     }
 }

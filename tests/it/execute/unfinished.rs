@@ -7,14 +7,15 @@ use std::fs;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::doctor::{DOCTOR, probed};
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::commands::{DOCTOR, MIGRATE};
+use crate::fixtures::migrations::ready_to_migrate;
+use crate::fixtures::outages::all_brokers_waiting;
+use crate::fixtures::queues::with_queues;
+use crate::fixtures::releases::{wanting_larger_volumes, wanting_more_memory};
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
-use crate::lifecycle::restart::with_queues;
-use crate::upgrade::more_memory;
-use crate::upgrade::recreate_statefulset::larger;
-use crate::{migrate, recover};
 
 const LEASE: &str = "cluster/lease.prodmq-mqctl";
 const ROTATE: &str = "credentials rotate prodmq";
@@ -26,9 +27,9 @@ type Case = (&'static str, fn() -> World);
 
 const CASES: [Case; 12] = [
     ("install prodmq", World::with_secrets),
-    ("upgrade prodmq", more_memory),
-    (RECREATE, larger),
-    ("scale prodmq 3", more_memory),
+    ("upgrade prodmq", wanting_more_memory),
+    (RECREATE, wanting_larger_volumes),
+    ("scale prodmq 3", wanting_more_memory),
     ("restart prodmq", || with_queues(World::installed())),
     ("stop prodmq", World::installed),
     ("start prodmq", stopped),
@@ -165,7 +166,7 @@ fn assert_ways_out(case: Case) {
 /// Covering every kill point takes several thousand runs, so only `tests/run --all` does it.
 #[test]
 fn each_other_command_is_refused_or_leaves_a_whole_release() {
-    let recovery: Case = ("recover prodmq --strategy auto", recover::trap);
+    let recovery: Case = ("recover prodmq --strategy auto", all_brokers_waiting);
     let tries_all = std::env::var_os("MQCTL_FULL_SWEEPS").is_some();
 
     std::thread::scope(|scope| {
@@ -207,7 +208,7 @@ fn assert_other_commands(killed: &World, line: &str, number: usize) {
 
 #[test]
 fn refusal_status_and_doctor_name_a_killed_rotation() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     world.run_killed("kill/before", "kubectl * exec *change_password*", &arguments(ROTATE));
 
     let refused = run(&world, "restart prodmq").assert_exit(78);
@@ -254,7 +255,7 @@ fn abandoning_a_rotation_restores_the_old_secret_everywhere() {
 
 #[test]
 fn rotation_of_the_cookie_that_fails_before_the_start_is_no_stop_on_purpose() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     world.fail_times("kubectl * scale * --replicas 3*", 6, "Unable to connect to the server: EOF");
     run(&world, ROTATE_COOKIE).assert_exit(69);
 
@@ -267,7 +268,7 @@ fn rotation_of_the_cookie_that_fails_before_the_start_is_no_stop_on_purpose() {
 
 #[test]
 fn delete_stops_pods_whose_statefulset_is_gone() {
-    let world = larger();
+    let world = wanting_larger_volumes();
     world.run_killed("kill/after", "kubectl * delete * --cascade=orphan *", &arguments(RECREATE));
 
     let deleted = run(&world, "delete prodmq").assert_exit(0);
@@ -278,7 +279,7 @@ fn delete_stops_pods_whose_statefulset_is_gone() {
 
 #[test]
 fn command_beside_an_unfinished_operation_warns_and_keeps_the_record() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     world.run_killed("kill/after", "0", &arguments("upgrade prodmq"));
 
     let beside = run(&world, "expose prodmq --remove").assert_exit(0);
@@ -288,8 +289,8 @@ fn command_beside_an_unfinished_operation_warns_and_keeps_the_record() {
 
 #[test]
 fn killed_migration_is_recorded_on_the_old_release() {
-    let world = migrate::leaving();
-    world.run_killed("kill/after", "kubectl * exec *create_shovels", &migrate::MOVE);
+    let world = ready_to_migrate();
+    world.run_killed("kill/after", "kubectl * exec *create_shovels", &MIGRATE);
 
     run(&world, status(&world)["unfinished"]["finish"].as_str().unwrap()).assert_exit(0);
     assert!(!world.path(LEASE).exists());
@@ -297,7 +298,7 @@ fn killed_migration_is_recorded_on_the_old_release() {
 
 #[test]
 fn operation_of_another_computer_is_half_done_only_without_renewals() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     let mut lease = objects::foreign_lease(45);
     world.record("operation", &json!({"scale": 5}));
 
@@ -336,7 +337,7 @@ fn abandon_brings_back_a_broker_that_the_cluster_has_forgotten() {
 
 #[test]
 fn the_operation_outlives_the_lease() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     world.run_killed("kill/after", "0", &arguments("upgrade prodmq"));
     world.remove(LEASE);
     assert_eq!(status(&world)["unfinished"]["finish"], "mqctl upgrade prodmq");

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::charts::external::speak;
-use crate::expose::with_profile;
+use crate::fixtures::charts::use_external_chart;
+use crate::fixtures::network::with_expose;
 use crate::harness::objects;
 use crate::harness::world::World;
 
@@ -32,10 +32,10 @@ fn the_field_is_refused_until_the_hint_is_followed() {
     ] {
         for command in [["check", "prodmq", "--offline"], ["install", "prodmq", "--dry-run"]] {
             let expose = format!("{{ports: [{port}]}}");
-            let run = with_profile(World::new(), &expose).run(&command).assert_exit(65);
+            let run = with_expose(World::new(), &expose).run(&command).assert_exit(65);
             assert!(run.stderr.contains("nothing listens") && run.stderr.contains(fix), "{run}");
 
-            with_profile(World::new(), &format!("{expose}\n{fix}")).run(&command).assert_exit(0);
+            with_expose(World::new(), &format!("{expose}\n{fix}")).run(&command).assert_exit(0);
         }
     }
 }
@@ -49,7 +49,7 @@ fn another_chart_is_judged_by_its_rendered_files() {
         ("[rabbitmq_mqtt].", "mqtt.listeners.tcp.default = $(PORT)", 0),
     ] {
         let world = World::new();
-        speak(&world, "cloudpirates", "");
+        use_external_chart(&world, "cloudpirates", "");
         let profile = std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
         world.profile("prodmq", &format!("{profile}expose: {{ports: [mqtt]}}\n"));
 

@@ -4,61 +4,23 @@ mod closed_ports;
 mod other_commands;
 
 use std::io::{Read as _, Write as _};
-use std::net::TcpListener;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::network::{LOAD_BALANCER_IP, listen_on_node_port, with_pods_on_localhost};
 use crate::harness::abbreviations::abbreviate;
-use crate::harness::objects;
-use crate::harness::world::{PROFILE, World};
-
-/// A loopback address that no program uses.
-pub const BALANCER: &str = "127.83.0.1";
-
-/// An installed release whose pods run on this machine.
-pub fn on_this_machine() -> World {
-    let world = World::installed();
-    for pod in objects::PODS {
-        let mut status = objects::running(true);
-        status["hostIP"] = json!("127.0.0.1");
-        world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
-        world.chart(&format!("pod.{pod}"), &objects::pod(pod, &status));
-    }
-    world
-}
-
-/// Starts a server that responds like a broker on the node port that the Service will get.
-pub fn broker(world: &World) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    std::thread::spawn(move || {
-        for client in listener.incoming() {
-            let mut client = client.unwrap();
-            let mut header = [0; 8];
-            client.read_exact(&mut header).unwrap();
-            assert_eq!(&header, b"AMQP\0\0\x09\x01");
-            client.write_all(b"\x01\0\0\0\0\x02\x0f\0\x0a\0\x0a\0\x09").unwrap();
-        }
-    });
-    world.write("nodeport", &port.to_string());
-    port
-}
+use crate::harness::world::World;
 
 /// Replaces a port that differs between runs.
 fn without(port: u16, text: &str) -> String {
     text.replace(&port.to_string(), "NODEPORT")
 }
 
-pub fn with_profile(world: World, expose: &str) -> World {
-    world.profile("prodmq", &format!("{PROFILE}expose: {expose}\n"));
-    world
-}
-
 #[test]
 fn opens_and_tests_a_node_port() {
-    let world = on_this_machine();
-    let port = broker(&world);
+    let world = with_pods_on_localhost();
+    let port = listen_on_node_port(&world);
     let run = world.run(&["expose", "prodmq", "--type", "NodePort", "--yes"]).assert_exit(0);
     assert_snapshot!(without(port, &run.to_string()), @r#"
     $ mqctl expose prodmq --type NodePort --yes   [exit 0]
@@ -162,7 +124,7 @@ fn opens_and_tests_a_node_port() {
 #[test]
 fn fails_if_the_service_gets_another_address() {
     let world = World::installed();
-    world.write("balancer", BALANCER);
+    world.write("balancer", LOAD_BALANCER_IP);
     let expose = ["expose", "prodmq", "--ip", "127.83.0.9", "--yes", "--timeout", "1s"];
     let difference = "Service prodmq-external was assigned 127.83.0.1 instead of 127.83.0.9";
 
@@ -185,10 +147,10 @@ fn fails_if_the_service_gets_another_address() {
 #[test]
 fn warns_if_the_load_balancer_does_not_answer() {
     let world = World::installed();
-    world.write("balancer", BALANCER);
+    world.write("balancer", LOAD_BALANCER_IP);
     let flags = [
         "--ip",
-        BALANCER,
+        LOAD_BALANCER_IP,
         "--port",
         "amqp,management",
         "--source-range",
@@ -333,7 +295,7 @@ pub fn live(world: &World) -> Value {
 #[test]
 fn plan_lists_manual_changes_of_the_service() {
     let world = World::installed();
-    world.write("balancer", BALANCER);
+    world.write("balancer", LOAD_BALANCER_IP);
     world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     let mut service = live(&world);
     let foreign = json!({"name": "management", "port": 15672, "targetPort": 15672});
@@ -359,8 +321,8 @@ fn plan_lists_manual_changes_of_the_service() {
 
 #[test]
 fn prints_the_report_as_json() {
-    let world = on_this_machine();
-    let port = broker(&world);
+    let world = with_pods_on_localhost();
+    let port = listen_on_node_port(&world);
     let run = world
         .run(&["expose", "prodmq", "--type", "NodePort", "--yes", "-o", "json"])
         .assert_exit(0);

@@ -3,7 +3,8 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
-use crate::expose::{BALANCER, live, with_profile};
+use crate::expose::live;
+use crate::fixtures::network::{LOAD_BALANCER_IP, with_expose};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::world::World;
@@ -11,7 +12,7 @@ use crate::harness::world::World;
 #[test]
 fn removes_the_service_without_a_release() {
     let world = World::installed();
-    world.write("balancer", BALANCER);
+    world.write("balancer", LOAD_BALANCER_IP);
     world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     let run = world.run(&["expose", "prodmq", "--remove", "--yes"]).assert_exit(0);
@@ -42,7 +43,7 @@ fn removes_the_service_without_a_release() {
 #[test]
 fn a_reinstall_does_not_suggest_exposing_again() {
     let world = World::installed();
-    world.write("balancer", BALANCER);
+    world.write("balancer", LOAD_BALANCER_IP);
     world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 
@@ -68,14 +69,14 @@ fn status_shows_the_external_address() {
     assert_eq!(line(&world), "  exposed       LoadBalancer 192.168.1.39:5672  (10.0.0.0/8)");
     let exposed = &world.run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json()["exposed"];
     assert_eq!(exposed["connections"], json!(["amqp://user@192.168.1.39:5672"]));
-    let world = with_profile(World::installed(), "{}");
+    let world = with_expose(World::installed(), "{}");
     assert_eq!(line(&world), "  exposed       not yet; run mqctl expose prodmq");
 }
 
 #[test]
 fn install_creates_the_service_of_the_profile() {
-    let world = with_profile(World::with_secrets(), "{sourceRanges: [10.0.0.0/8]}");
-    world.write("balancer", BALANCER);
+    let world = with_expose(World::with_secrets(), "{sourceRanges: [10.0.0.0/8]}");
+    world.write("balancer", LOAD_BALANCER_IP);
     let run = world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "apply", "annotate"]);
     assert_snapshot!(abbreviate(&run.output()), @"
@@ -127,7 +128,7 @@ fn install_creates_the_service_of_the_profile() {
 #[test]
 fn delete_keeps_the_service_and_purge_removes_it() {
     let world = World::installed();
-    world.write("balancer", BALANCER);
+    world.write("balancer", LOAD_BALANCER_IP);
     world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     let before = live(&world);
     let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
@@ -168,7 +169,7 @@ fn resumes_after_a_kill_at_any_change() {
     let remove = ["expose", "prodmq", "--remove", "--yes"];
     let closed = || {
         let world = World::installed();
-        world.write("balancer", BALANCER);
+        world.write("balancer", LOAD_BALANCER_IP);
         world
     };
     let exposed = || {
@@ -192,7 +193,7 @@ fn rejected_requests_change_nothing() {
     assert!(run.stderr.contains(refusal), "{run}");
     world.run(&["expose", "prodmq", "--remove", "--yes"]).assert_exit(0).assert_unchanged();
 
-    let world = with_profile(World::with_secrets(), "{type: NodePort}");
+    let world = with_expose(World::with_secrets(), "{type: NodePort}");
     world.object("service.prodmq-external", &foreign);
     world.run(&["install", "prodmq", "--yes"]).assert_exit(78).assert_unchanged();
     // A purge leaves it where it is.
@@ -235,7 +236,7 @@ fn explains_each_rejection() {
     error: `ip` requires type LoadBalancer, not NodePort; nothing was changed
     hint: remove `ip` from the flags and from `expose` in the profile
     ");
-    assert_snapshot!(refused(with_profile(World::installed(), "{sourceRanges: [10.0.0.0/8]}"), &["--type", "NodePort"], 64), @"
+    assert_snapshot!(refused(with_expose(World::installed(), "{sourceRanges: [10.0.0.0/8]}"), &["--type", "NodePort"], 64), @"
     $ mqctl expose prodmq --type NodePort   [exit 64]
     error: `sourceRanges` requires type LoadBalancer, not NodePort; nothing was changed
     hint: remove `sourceRanges` from the flags and from `expose` in the profile

@@ -5,7 +5,7 @@
 
 use std::fmt::Display;
 
-use crate::repository::conventions::with_ending;
+use crate::harness::repository_files::files_with_extension;
 
 /// Returns each abbreviation with the passage that it replaces.
 fn entries() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -23,7 +23,7 @@ pub fn abbreviate(text: &impl Display) -> String {
 
 #[test]
 fn each_abbreviation_is_used_and_one_test_shows_its_passage() {
-    let files = with_ending("tests/it", "rs");
+    let files = files_with_extension("tests/it", "rs");
     let tests: String = files.iter().map(|file| std::fs::read_to_string(file).unwrap()).collect();
     let unindented = tests.replace("\n    ", "\n");
     for (abbreviation, passage) in entries() {

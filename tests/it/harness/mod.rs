@@ -3,6 +3,6 @@
 pub mod abbreviations;
 pub mod objects;
 mod output_schema;
-pub mod plain_helm;
+pub mod repository_files;
 pub mod transcript;
 pub mod world;

@@ -4,11 +4,20 @@
 
 use serde_json::json;
 
+use crate::fixtures::backups::{restorable, with_sound_archives};
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::clients::{MAILER_POD, with_misbehaving_clients};
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::command_paths;
+use crate::fixtures::messages::with_dead_letters;
+use crate::fixtures::migrations::{on_bitnami, ready_to_migrate};
+use crate::fixtures::network::listen_on_node_port;
+use crate::fixtures::outages::{all_brokers_waiting, ordered_deadlock, stopped_on_chart};
+use crate::fixtures::queues::{with_messages, with_replaceable_broker};
+use crate::fixtures::releases::wanting_more_memory;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::lifecycle::scale::with_messages;
-use crate::{applications, backup, doctor, expose, messages, migrate, recover, upgrade};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Access {
@@ -84,7 +93,7 @@ pub(super) fn all() -> Vec<Row> {
     let mut rows = with_arguments();
 
     let program = mqctl::app::command();
-    let paths = crate::cli::help::pages(&program, &[]);
+    let paths = command_paths(&program, &[]);
     for path in paths.iter().filter(|path| !path.is_empty()) {
         let is_group =
             paths.iter().any(|other| other.len() > path.len() && other.starts_with(path));
@@ -106,17 +115,16 @@ fn with_arguments() -> Vec<Row> {
     vec![
         Row::new(Reads, "list"),
         Row::new(Reads, "export prodmq values"),
-        Row::new(Reads, "backup list prodmq").given(backup::restorable),
-        Row::new(Reads, "queues show prodmq emails").given(applications::misbehaving),
+        Row::new(Reads, "backup list prodmq").given(restorable),
+        Row::new(Reads, "queues show prodmq emails").given(with_misbehaving_clients),
         Row::new(Reads, "definitions diff prodmq").given(with_definitions),
-        Row::new(Deploys, "install prodmq").given(upgrade::more_memory),
-        Row::new(Deploys, "upgrade prodmq").given(upgrade::more_memory),
+        Row::new(Deploys, "install prodmq").given(wanting_more_memory),
+        Row::new(Deploys, "upgrade prodmq").given(wanting_more_memory),
         Row::new(Deploys, "scale prodmq 2"),
         Row::new(Deploys, "rebuild prodmq"),
-        Row::new(Deploys, "backup restore prodmq 2026-01-01T02-00-00Z")
-            .given(backup::with_sound_archives),
-        Row::new(Deploys, SWITCH).given(migrate::in_place::on_bitnami),
-        Row::new(Deploys, SIDE_BY_SIDE).given(migrate::leaving),
+        Row::new(Deploys, "backup restore prodmq 2026-01-01T02-00-00Z").given(with_sound_archives),
+        Row::new(Deploys, SWITCH).given(on_bitnami),
+        Row::new(Deploys, SIDE_BY_SIDE).given(ready_to_migrate),
         Row::new(Changes, "start prodmq").given(stopped),
         Row::new(Changes, "delete prodmq"),
         Row::new(Changes, "delete prodmq --purge"),
@@ -128,30 +136,29 @@ fn with_arguments() -> Vec<Row> {
         Row::new(Changes, "definitions import prodmq --file profiles/definitions.json")
             .given(with_definitions),
         Row::new(Changes, "definitions sync prodmq --prune").given(with_definitions),
-        Row::new(Changes, "backup create prodmq").given(backup::restorable),
-        Row::new(Changes, "backup verify prodmq").given(backup::restorable).without_lease(),
-        Row::new(Changes, "queues purge prodmq orders").given(messages::with_dead_letters),
-        Row::new(Changes, "queues move prodmq orders.dead --to orders")
-            .given(messages::with_dead_letters),
-        Row::new(Reads, "queues peek prodmq orders.dead").given(messages::with_dead_letters),
-        Row::new(Changes, &format!("clients close prodmq --pod {}", applications::MAILER))
-            .given(applications::misbehaving)
+        Row::new(Changes, "backup create prodmq").given(restorable),
+        Row::new(Changes, "backup verify prodmq").given(restorable).without_lease(),
+        Row::new(Changes, "queues purge prodmq orders").given(with_dead_letters),
+        Row::new(Changes, "queues move prodmq orders.dead --to orders").given(with_dead_letters),
+        Row::new(Reads, "queues peek prodmq orders.dead").given(with_dead_letters),
+        Row::new(Changes, &format!("clients close prodmq --pod {}", MAILER_POD))
+            .given(with_misbehaving_clients)
             .without_lease(),
         Row::new(Changes, "ctl prodmq -- add_vhost shop").without_lease(),
-        Row::new(Changes, "recover prodmq --evidence-only").given(recover::deadlock),
-        Row::new(Changes, "recover prodmq --strategy auto").given(recover::deadlock),
-        Row::new(Changes, "recover prodmq --strategy auto").given(recover::trap),
+        Row::new(Changes, "recover prodmq --evidence-only").given(ordered_deadlock),
+        Row::new(Changes, "recover prodmq --strategy auto").given(ordered_deadlock),
+        Row::new(Changes, "recover prodmq --strategy auto").given(all_brokers_waiting),
         Row::new(Changes, "recover prodmq --strategy auto").given(tie_without_gate),
         Row::new(Changes, "recover prodmq --strategy replace --broker 2")
-            .given(recover::replace::whole),
-        Row::new(Changes, "force-boot prodmq --broker 1").given(recover::trap),
+            .given(with_replaceable_broker),
+        Row::new(Changes, "force-boot prodmq --broker 1").given(all_brokers_waiting),
         Row::new(Redeploys, "force-boot prodmq --broker 2 --method chart")
-            .given(|| recover::force_boot_by_chart::stopped("bitnami")),
+            .given(|| stopped_on_chart("bitnami")),
     ]
 }
 
 fn running() -> World {
-    doctor::probed(with_messages(World::installed()))
+    with_doctor_probes(with_messages(World::installed()))
 }
 
 fn stopped() -> World {
@@ -168,7 +175,7 @@ fn locked() -> World {
 
 fn reachable() -> World {
     let world = running();
-    expose::broker(&world);
+    listen_on_node_port(&world);
     world.object("service.prodmq", &objects::service(&json!([{"name": "amqp", "port": 5672}])));
     world
 }
@@ -194,7 +201,7 @@ fn with_definitions() -> World {
 
 /// Without a start gate, the recovery holds brokers back by leaving their ordinals out.
 fn tie_without_gate() -> World {
-    let world = recover::trap();
-    world.object("statefulset.prodmq", &recover::stateful_set("Parallel", false));
+    let world = all_brokers_waiting();
+    world.object("statefulset.prodmq", &stateful_set_with_policy("Parallel", false));
     world
 }

@@ -8,13 +8,14 @@ mod commands;
 mod states;
 mod sweeps;
 
+use commands::{Access, Row};
 use serde_json::Value;
 use stand_in::Call;
+use states::Hazard;
 
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, with_next_manifest};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use commands::{Access, Row};
-use states::Hazard;
 
 macro_rules! columns {
     ($($hazard:ident),* $(,)?) => {$(
@@ -225,10 +226,10 @@ fn change_in_a_read(run: &Transcript) -> Option<String> {
 
 #[test]
 fn data_loss_outranks_other_reasons_to_confirm() {
-    let next = crate::upgrade::DEPLOYED
+    let next = DEPLOYED_MANIFEST
         .replace("512Mi", "1Gi")
         .replace("heartbeat = 60", "default_queue_type = quorum");
-    let world = crate::upgrade::changed(&next);
+    let world = with_next_manifest(&next);
     (states::changing_node_names().cause)(&world);
 
     let refused = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(64);

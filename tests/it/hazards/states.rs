@@ -7,9 +7,10 @@ use stand_in::Call;
 
 use super::calls;
 use super::commands::SIDE_BY_SIDE;
+use crate::fixtures::backups::restore_interrupted_at;
+use crate::fixtures::queues::{LIST_QUEUES, queue_listing, queue_with_members};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::lifecycle::restart::{QUEUES, answer, queue};
 
 const SET: &str = "statefulset.prodmq";
 
@@ -167,7 +168,7 @@ pub(super) fn lease_of_another_process() -> Hazard {
 /// The volumes may be half filled, so no broker may start or stop.
 pub(super) fn unfinished_restore() -> Hazard {
     let cause = |world: &World| {
-        world.record("operation", &crate::backup::restore_at("filling"));
+        world.record("operation", &restore_interrupted_at("filling"));
     };
     Hazard {
         cause,
@@ -296,8 +297,8 @@ pub(super) fn queue_without_a_majority() -> Hazard {
 }
 
 fn with_quorum_queue(world: &World, running: &[u32]) {
-    let queues = [queue("orders", "quorum", &[0, 1, 2], &[0, 2])];
-    world.respond_first(QUEUES, &answer(running, &queues));
+    let queues = [queue_with_members("orders", "quorum", &[0, 1, 2], &[0, 2])];
+    world.respond_first(LIST_QUEUES, &queue_listing(running, &queues));
 }
 
 fn needs_every_broker(cause: fn(&World)) -> Hazard {

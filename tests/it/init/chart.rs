@@ -2,14 +2,15 @@
 
 use insta::assert_snapshot;
 
-use crate::charts::external::CHARTS;
+use crate::fixtures::charts::{CHARTS, with_public_chart};
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::releases::{PROFILE_FILE, before_init};
 use crate::harness::world::{SECRETS_FILE, World};
-use crate::init::{FILE, read, world};
 
 const INIT: [&str; 4] = ["init", "prodmq", "--yes", "--chart"];
 
 fn settings(world: &World) -> String {
-    let text = read(world, FILE);
+    let text = read_file(world, PROFILE_FILE);
     let fields = crate::init::questions::fields(&text);
     fields.join("\n")
 }
@@ -17,28 +18,18 @@ fn settings(world: &World) -> String {
 #[test]
 fn every_known_chart_installs_without_editing() {
     for family in ["stable", "bitnami", "cloudpirates", "groundhog2k"] {
-        let world = world();
+        let world = before_init();
         std::os::unix::fs::symlink(CHARTS, world.path("work/charts")).unwrap();
 
         let chart = format!("charts/{family}-like");
         world.run(&[&INIT[..], &[&chart]].concat()).assert_exit(0);
         assert!(settings(&world).contains(&format!("ref: ../{chart}")), "{}", settings(&world));
-        assert!(!read(&world, FILE).contains("# resources"));
+        assert!(!read_file(&world, PROFILE_FILE).contains("# resources"));
         world.run(&["check", "prodmq", "--offline"]).assert_exit(0);
 
         let again = world.run(&[&INIT[..], &[&chart]].concat()).assert_exit(0);
         assert!(again.stdout.contains("is up to date"), "{again}");
     }
-}
-
-pub fn with_public_chart(tag: &str) -> World {
-    let world = world();
-    world.write("shown.chart", "apiVersion: v2\nname: rabbitmq\nversion: 16.0.14\n");
-
-    let values = std::fs::read_to_string(format!("{CHARTS}/bitnami-like/values.yaml")).unwrap();
-    let image = format!("bitnami/rabbitmq, tag: {tag}");
-    world.write("shown.values", &values.replace("library/rabbitmq, tag: 4.0.5-management", &image));
-    world
 }
 
 #[test]
@@ -77,7 +68,7 @@ fn refuses_a_chart_whose_image_is_too_old_unless_a_flag_replaces_it() {
 
 #[test]
 fn the_stable_chart_gets_a_supported_tag() {
-    let world = world();
+    let world = before_init();
     world.write("shown.chart", "apiVersion: v1\nname: rabbitmq\nversion: 6.18.2\n");
     let values = std::fs::read_to_string(format!("{CHARTS}/stable-like/values.yaml")).unwrap();
     world.write("shown.values", &values.replace("4.0.5-management", "3.8.2-debian-10-r30"));
@@ -89,7 +80,7 @@ fn the_stable_chart_gets_a_supported_tag() {
 
 #[test]
 fn refuses_a_missing_or_unknown_chart() {
-    let world = world();
+    let world = before_init();
     std::os::unix::fs::symlink(CHARTS, world.path("work/charts")).unwrap();
 
     let output = ["./nowhere", "charts/unknown-like", "bitnami"]
@@ -108,7 +99,7 @@ fn refuses_a_missing_or_unknown_chart() {
 #[test]
 fn checks_the_image_against_the_chosen_chart() {
     let image = ["--image-repository", "mirror.example/bitnami/rabbitmq"];
-    let world = world();
+    let world = before_init();
     world.run(&[&INIT[..], &["builtin"], &image].concat()).assert_exit(64);
 
     let stable = format!("{CHARTS}/stable-like");
@@ -118,7 +109,7 @@ fn checks_the_image_against_the_chosen_chart() {
 
 #[test]
 fn refuses_a_given_password_that_the_chart_would_change() {
-    let world = world();
+    let world = before_init();
     let chart = format!("{CHARTS}/stable-like");
     let init = [&INIT[..], &[&chart]].concat();
 

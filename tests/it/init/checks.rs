@@ -3,12 +3,12 @@
 
 use insta::assert_snapshot;
 
+use crate::fixtures::releases::before_init;
 use crate::harness::transcript::Transcript;
-use crate::init::world;
 
 #[test]
 fn reports_an_unreachable_cluster() {
-    let world = world();
+    let world = before_init();
     world.write("outage", "");
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.stderr.contains("warning: cannot read the cluster: "), "{run}");
@@ -17,7 +17,7 @@ fn reports_an_unreachable_cluster() {
 
 #[test]
 fn reports_missing_programs() {
-    let world = world();
+    let world = before_init();
     ["bin/kubectl", "bin/helm"].iter().for_each(|file| world.remove(file));
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
@@ -35,7 +35,7 @@ fn reports_missing_programs() {
 
 #[test]
 fn reports_a_profile_of_the_same_name_elsewhere() {
-    let world = world();
+    let world = before_init();
     std::fs::create_dir_all(world.path("home/.config/mqctl/profiles")).unwrap();
     world.write("home/.config/mqctl/profiles/prodmq.yaml", crate::harness::world::PROFILE);
     let warning = |args: &[&str]| {
@@ -54,7 +54,7 @@ fn reports_a_profile_of_the_same_name_elsewhere() {
 
 /// Returns what `init` prints when the cluster gives this response.
 fn told(pattern: &str, code: u8, stdout: &str, stderr: &str, flags: &[&str]) -> Transcript {
-    let world = world();
+    let world = before_init();
     world.respond(pattern, code, stdout, stderr);
     world.run(&[&["init", "prodmq", "--dry-run"], flags].concat()).assert_exit(0)
 }
@@ -71,11 +71,13 @@ fn reports_what_an_install_would_need() {
         none.stdout.contains("the cluster has no default StorageClass; available: none"),
         "{none}"
     );
-    let class =
-        world().run(&["init", "prodmq", "--dry-run", "--storage-class", "quick"]).assert_exit(0);
+    let class = before_init()
+        .run(&["init", "prodmq", "--dry-run", "--storage-class", "quick"])
+        .assert_exit(0);
     let said = "warning: `storage.class`: the cluster has no StorageClass `quick`; available: fast, standard";
     assert!(class.stdout.contains(said), "{class}");
-    let even = world().run(&["init", "prodmq", "--dry-run", "--replicas", "2"]).assert_exit(0);
+    let even =
+        before_init().run(&["init", "prodmq", "--dry-run", "--replicas", "2"]).assert_exit(0);
     assert!(even.stdout.contains("warning: `replicas`: 2 brokers tolerate no more"), "{even}");
 }
 
@@ -104,7 +106,7 @@ fn reports_missing_permissions() {
 
 #[test]
 fn reports_all_invalid_flags() {
-    let run = world()
+    let run = before_init()
         .run(&["init", "prodmq", "--yes", "--replicas", "12", "--size", "8GB", "-n", "A_b"])
         .assert_exit(64);
     run.assert_unchanged();
@@ -123,14 +125,14 @@ fn reports_all_invalid_flags() {
 #[test]
 fn rejects_invalid_names() {
     for name in ["Prod", "../prodmq", "prodmq.yaml", "", "a/b"] {
-        let run = world().run(&["init", name, "--yes"]).assert_exit(64);
+        let run = before_init().run(&["init", name, "--yes"]).assert_exit(64);
         run.assert_unchanged();
         assert!(
             run.stderr.contains("is not a valid profile name: expected 1 to 40 characters (a-z"),
             "{run}"
         );
     }
-    let run = world().run(&["init", "--yes"]).assert_exit(64);
+    let run = before_init().run(&["init", "--yes"]).assert_exit(64);
     assert_snapshot!(run.output(), @"
     $ mqctl init --yes   [exit 64]
     error: a profile name is required when running non-interactively
@@ -140,7 +142,7 @@ fn rejects_invalid_names() {
 
 #[test]
 fn requires_yes_without_a_terminal() {
-    let run = world().run(&["init", "prodmq"]).assert_exit(64);
+    let run = before_init().run(&["init", "prodmq"]).assert_exit(64);
     run.assert_unchanged();
     assert!(
         run.stderr.contains("`init` needs confirmation, but mqctl is not running interactively"),

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::harness::plain_helm::{Family, STABLE, bitnami, plain, stable};
+use crate::fixtures::charts::CHARTS;
+use crate::fixtures::plain_helm::{Family, STABLE, bitnami, plain, stable};
 use crate::init::from_release::fields;
 
 /// Returns the chart's full values.yaml with these changes.
@@ -17,11 +18,7 @@ fn whole_file(chart: &str, changes: &Value) -> Value {
             (into, changes) => *into = changes.clone(),
         }
     }
-    let text = std::fs::read_to_string(format!(
-        "{}/{chart}-like/values.yaml",
-        crate::charts::external::CHARTS
-    ))
-    .unwrap();
+    let text = std::fs::read_to_string(format!("{}/{chart}-like/values.yaml", CHARTS)).unwrap();
     let mut values = serde_yaml::from_str(&text).unwrap();
     merge(&mut values, changes);
     values

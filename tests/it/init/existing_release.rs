@@ -5,8 +5,9 @@ use std::fs;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::plain_helm::{FILE, bitnami, plain, stable, text};
+use crate::fixtures::releases::before_init;
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
-use crate::harness::plain_helm::{FILE, bitnami, plain, stable, text};
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 const INIT: [&str; 3] = ["init", "prodmq", "--yes"];
@@ -27,7 +28,7 @@ fn change_stateful_set(world: &World, change: impl Fn(&mut Value)) {
 
 #[test]
 fn restores_the_profile_of_the_last_change() {
-    let world = super::world();
+    let world = before_init();
     world.run(&INIT).assert_exit(0);
     world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let (first, secrets) = (text(&world, FILE), text(&world, SECRETS_FILE));

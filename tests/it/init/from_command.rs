@@ -5,12 +5,13 @@ use std::os::unix::fs::symlink;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::CHARTS;
+use crate::fixtures::charts::CHARTS;
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::plain_helm::{bitnami, plain};
+use crate::fixtures::releases::{PROFILE_FILE, before_init};
 use crate::harness::objects::{COOKIE, PASSWORD};
-use crate::harness::plain_helm::{bitnami, plain};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
-use crate::init::{FILE, read};
 
 const INIT: &str = "init prodmq -n rabbitmq --chart ./charts/bitnami-like --yes \
                     --set fullnameOverride=prodmq";
@@ -18,7 +19,7 @@ const IMAGE: &str = "library/rabbitmq:4.3.8-management";
 
 /// Helm renders three brokers, whatever the values are.
 fn world() -> World {
-    let world = super::world();
+    let world = before_init();
     symlink(CHARTS, world.path("work/charts")).unwrap();
     world.write("cluster/template", &bitnami().manifest("prodmq"));
     world
@@ -36,7 +37,7 @@ fn init(world: &World, flags: &str) -> Transcript {
 }
 
 fn profile(world: &World) -> Value {
-    serde_yaml::from_str(&read(world, FILE)).unwrap()
+    serde_yaml::from_str(&read_file(world, PROFILE_FILE)).unwrap()
 }
 
 #[test]
@@ -50,10 +51,10 @@ fn secrets_reach_the_secrets_file_and_nothing_else() {
     for run in runs.map(|run| run.assert_exit(0)) {
         let arguments = run.calls.iter().flat_map(|call| call.args.clone());
         let public: String =
-            arguments.chain([run.stdout, run.stderr, read(&world, FILE)]).collect();
+            arguments.chain([run.stdout, run.stderr, read_file(&world, PROFILE_FILE)]).collect();
         for secret in [PASSWORD, COOKIE, "ldap-canary"] {
             assert!(!public.contains(secret), "{public}");
-            assert!(read(&world, SECRETS_FILE).contains(secret));
+            assert!(read_file(&world, SECRETS_FILE).contains(secret));
         }
     }
     init(&world, &flags).assert_exit(0).assert_unchanged();
@@ -65,7 +66,7 @@ fn never_replaces_a_stored_password() {
     init(&world, &format!("--set auth.password={PASSWORD}")).assert_exit(0);
 
     init(&world, "--set auth.password=another-one --replace").assert_exit(78);
-    assert!(read(&world, SECRETS_FILE).contains(PASSWORD));
+    assert!(read_file(&world, SECRETS_FILE).contains(PASSWORD));
 }
 
 #[test]
@@ -86,7 +87,7 @@ fn links_the_users_own_secret_even_if_it_is_missing() {
 
     let source = json!({"secret": {"name": "shop", "key": "word"}});
     assert_eq!(profile(&world)["credentials"]["password"], source);
-    assert!(!read(&world, SECRETS_FILE).contains("\npassword:"));
+    assert!(!read_file(&world, SECRETS_FILE).contains("\npassword:"));
     assert!(run.stderr.contains("Secret `shop` was not found"), "{run}");
     assert!(!run.stdout.contains("Next: mqctl install"), "{run}");
     assert!(run.output().contains("or remove `credentials.password`"), "{run}");
@@ -139,7 +140,7 @@ fn bad_input_writes_nothing_and_says_where_it_is() {
         errors += &run.stderr;
     }
 
-    assert!(!world.path(FILE).exists() && !world.path(SECRETS_FILE).exists());
+    assert!(!world.path(PROFILE_FILE).exists() && !world.path(SECRETS_FILE).exists());
     assert_snapshot!(errors, @r"
     error: `--values`: cannot read `missing.yaml`: No such file or directory (os error 2); nothing was changed
     error: `--values`: expected a file, found a URL; nothing was changed
@@ -206,7 +207,7 @@ fn a_comma_in_a_password_leaks_nothing() {
     assert!(!run.calls.iter().any(|call| call.fits("*canary*")), "{run}");
 
     init(&world, r"--set auth.password=first-half\,canary=rest,replicaCount=3").assert_exit(0);
-    assert!(read(&world, SECRETS_FILE).contains("first-half,canary=rest"));
+    assert!(read_file(&world, SECRETS_FILE).contains("first-half,canary=rest"));
 }
 
 #[test]
@@ -270,5 +271,5 @@ fn reads_values_from_a_pipe() {
     let args: Vec<&str> = INIT.split_whitespace().chain(["--values", "-"]).collect();
     let script = format!(r#"echo 'auth: {{password: {PASSWORD}}}' | "$0" "$@""#);
     world.transcribe(&args, &mut world.shell(&script, &args)).assert_exit(0);
-    assert!(read(&world, SECRETS_FILE).contains(PASSWORD));
+    assert!(read_file(&world, SECRETS_FILE).contains(PASSWORD));
 }

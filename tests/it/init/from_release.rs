@@ -4,13 +4,13 @@
 use insta::assert_snapshot;
 use serde_json::Value;
 
-use crate::charts::external::release;
-use crate::credentials::leaks::nowhere;
-use crate::harness::abbreviations::abbreviate;
-use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
-use crate::harness::plain_helm::{
+use crate::fixtures::assertions::assert_not_leaked;
+use crate::fixtures::charts::external_release;
+use crate::fixtures::plain_helm::{
     FILE, SECRET, STABLE, answers, bare, bitnami, history, plain, stable, text,
 };
+use crate::harness::abbreviations::abbreviate;
+use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
 
@@ -25,7 +25,7 @@ pub fn fields(world: &World) -> String {
 #[track_caller]
 fn canaries(world: &World, run: &Transcript) {
     for secret in [PASSWORD, COOKIE] {
-        nowhere(secret, run);
+        assert_not_leaked(secret, run);
         let profile = text(world, FILE);
         assert!(
             !profile.contains(secret) && !profile.contains(base64(secret).trim_end_matches('=')),
@@ -476,7 +476,7 @@ fn resumes_after_a_kill_at_any_change() {
 fn ignores_values_of_a_failed_revision() {
     let world = bare(&stable());
     world.object("release", &{
-        let mut release = release("6.18.2");
+        let mut release = external_release("6.18.2");
         release["status"] = "failed".into();
         release["revision"] = "3".into();
         release
@@ -504,7 +504,7 @@ fn brokers_decide_between_two_passwords() {
     let world = plain(&family);
     let run = world.run(&STABLE).assert_exit(0);
     canaries(&world, &run);
-    nowhere("never-was-true", &run);
+    assert_not_leaked("never-was-true", &run);
 }
 
 /// The chart has no Secret, so the values contain the only copy.

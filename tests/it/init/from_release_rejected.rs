@@ -3,19 +3,19 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::release;
-use crate::credentials::leaks::nowhere;
-use crate::harness::objects::{self, COOKIE, PASSWORD};
-use crate::harness::plain_helm::{
+use crate::fixtures::assertions::assert_not_leaked;
+use crate::fixtures::charts::external_release;
+use crate::fixtures::plain_helm::{
     FILE, STABLE, answers, bare, bitnami, history, of_unknown_publisher, plain, stable, text,
 };
+use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{SECRETS_FILE, World};
 
 #[track_caller]
 fn refused(world: &World, args: &[&str], code: i32) -> String {
     let run = world.run(args).assert_exit(code);
     run.assert_unchanged();
-    [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
+    [PASSWORD, COOKIE].iter().for_each(|secret| assert_not_leaked(secret, &run));
     run.stderr
 }
 
@@ -86,7 +86,7 @@ fn rejects_a_cluster_of_the_operator() {
 #[test]
 fn rejects_a_pending_release() {
     let world = plain(&stable());
-    let mut pending = release("6.18.2");
+    let mut pending = external_release("6.18.2");
     pending["status"] = "pending-upgrade".into();
     world.object("release", &pending);
     assert_snapshot!(refused(&world, &STABLE, 75), @"
@@ -106,7 +106,7 @@ fn rejects_a_pending_release() {
 #[test]
 fn rejects_a_release_without_a_deployed_revision() {
     let world = bare(&stable());
-    let mut uninstalled = release("6.18.2");
+    let mut uninstalled = external_release("6.18.2");
     uninstalled["status"] = "uninstalled".into();
     world.object("release", &uninstalled);
     answers(&world, &stable(), &history(&[("uninstalled", "rabbitmq-6.18.2")]));

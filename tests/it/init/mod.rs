@@ -15,31 +15,15 @@ use std::fs;
 use insta::assert_snapshot;
 use serde_json::json;
 
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::releases::{PROFILE_FILE, before_init};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
-pub const FILE: &str = "work/profiles/prodmq.yaml";
-
-/// No profile exists, and the cluster has a default StorageClass.
-pub fn world() -> World {
-    let world = World::new();
-    world.remove(FILE);
-    let marked = json!({"storageclass.kubernetes.io/is-default-class": "true"});
-    let class =
-        json!({"kind": "StorageClass", "metadata": {"name": "standard", "annotations": marked}});
-    world.object("storageclass.standard", &class);
-    world.object("storageclass.fast", &objects::named("StorageClass", "fast"));
-    world
-}
-
-pub fn read(world: &World, file: &str) -> String {
-    fs::read_to_string(world.path(file)).unwrap()
-}
-
 #[test]
 fn creates_a_profile_from_flags() {
-    let world = world();
+    let world = before_init();
     let run = world.run(&[
         "init",
         "prodmq",
@@ -77,7 +61,7 @@ fn creates_a_profile_from_flags() {
     wrote work/profiles/prodmq.secrets.yaml (600)
     wrote work/profiles/prodmq.yaml (644)
     "#);
-    assert_snapshot!(read(&world, FILE), @"
+    assert_snapshot!(read_file(&world, PROFILE_FILE), @"
     # Profile for the RabbitMQ cluster `prodmq`. It's safe to commit.
     # See `mqctl help profile` for more settings, or `mqctl profile schema` for all.
 
@@ -95,12 +79,12 @@ fn creates_a_profile_from_flags() {
       class: fast                        # omit to use the default StorageClass
       size: 20Gi                         # at least 64Mi
     ");
-    assert!(read(&world, "work/profiles/.gitignore").ends_with("\n*.secrets.yaml\n"));
+    assert!(read_file(&world, "work/profiles/.gitignore").ends_with("\n*.secrets.yaml\n"));
 }
 
 #[test]
 fn lists_each_new_item_once() {
-    let run = world().run(&["init", "prodmq", "--yes"]).assert_exit(0);
+    let run = before_init().run(&["init", "prodmq", "--yes"]).assert_exit(0);
     for item in ["prodmq.yaml", ".gitignore", "prodmq.secrets.yaml", "namespace rabbitmq"] {
         let lines: Vec<&str> = run.stderr.lines().filter(|line| line.contains(item)).collect();
         assert!(lines.len() == 1 && lines[0].starts_with("  +  "), "{item}: {run}");
@@ -109,18 +93,18 @@ fn lists_each_new_item_once() {
 
 #[test]
 fn install_accepts_the_new_profile() {
-    let world = world();
+    let world = before_init();
     world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
-    let secrets = read(&world, SECRETS_FILE);
+    let secrets = read_file(&world, SECRETS_FILE);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "annotate"], "{run}");
-    assert_eq!(read(&world, SECRETS_FILE), secrets);
+    assert_eq!(read_file(&world, SECRETS_FILE), secrets);
     world.run(&["status", "prodmq"]).assert_exit(0);
 }
 
 #[test]
 fn second_run_changes_nothing() {
-    let world = world();
+    let world = before_init();
     let flags = ["init", "prodmq", "--yes", "--size", "20Gi"];
     world.run(&flags).assert_exit(0);
     let run = world.run(&flags).assert_exit(0);
@@ -133,7 +117,7 @@ fn second_run_changes_nothing() {
 
 #[test]
 fn dry_run_prints_the_plan() {
-    let run = world().run(&["init", "prodmq", "--dry-run", "-n", "shop"]).assert_exit(0);
+    let run = before_init().run(&["init", "prodmq", "--dry-run", "-n", "shop"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run -n shop   [exit 0]
@@ -144,7 +128,8 @@ fn dry_run_prints_the_plan() {
       +  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
       +  Create namespace shop
     ");
-    let json = world().run(&["init", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0).json();
+    let json =
+        before_init().run(&["init", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0).json();
     assert_eq!(
         (&json["kind"], &json["command"], &json["changes"]),
         (&json!("Plan"), &json!("init"), &json!(true))
@@ -153,7 +138,8 @@ fn dry_run_prints_the_plan() {
 
 #[test]
 fn prints_the_report_as_json() {
-    let report = world().run(&["init", "prodmq", "--yes", "-o", "json"]).assert_exit(0).json();
+    let report =
+        before_init().run(&["init", "prodmq", "--yes", "-o", "json"]).assert_exit(0).json();
     let done: Vec<&str> = report["done"]
         .as_array()
         .unwrap()
@@ -168,7 +154,7 @@ fn prints_the_report_as_json() {
 
 /// Another profile of the same name exists.
 fn with_other() -> World {
-    let world = world();
+    let world = before_init();
     world.profile(
         "prodmq",
         &format!("{PROFILE}# mine\nreplicas: 5\nvalues: {{erlangArguments: \"+S 1:1\"}}\n"),
@@ -251,12 +237,12 @@ fn force_replaces_the_profile_after_consent() {
     -values:
     -  erlangArguments: +S 1:1
     ");
-    assert!(read(&world, FILE).contains("# replicas: 3"), "{run}");
+    assert!(read_file(&world, PROFILE_FILE).contains("# replicas: 3"), "{run}");
 }
 
 #[test]
 fn keeps_an_equivalent_profile_unchanged() {
-    let world = world();
+    let world = before_init();
     let own = "# by hand\nnamespace: rabbitmq\nformat: 1\nreplicas: 3\n";
     world.profile("prodmq", own);
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
@@ -264,12 +250,12 @@ fn keeps_an_equivalent_profile_unchanged() {
         run.wrote,
         ["work/profiles/.gitignore (644)", "work/profiles/prodmq.secrets.yaml (600)"]
     );
-    assert_eq!(read(&world, FILE), own);
+    assert_eq!(read_file(&world, PROFILE_FILE), own);
 }
 
 #[test]
 fn does_not_print_an_invalid_profile() {
-    let world = world();
+    let world = before_init();
     world
         .profile("prodmq", &format!("{PROFILE}credentials: {{password: {}}}\n", objects::PASSWORD));
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(64);
@@ -287,11 +273,11 @@ fn does_not_print_an_invalid_profile() {
 
 #[test]
 fn never_replaces_existing_secrets() {
-    let world = world();
+    let world = before_init();
     world.secrets_file(objects::COOKIE, objects::PASSWORD);
-    let before = read(&world, SECRETS_FILE);
+    let before = read_file(&world, SECRETS_FILE);
     let run = world.run(&["init", "prodmq", "--yes", "-vv"]).assert_exit(0);
-    assert_eq!(read(&world, SECRETS_FILE), before);
+    assert_eq!(read_file(&world, SECRETS_FILE), before);
     assert!(!run.to_string().contains(objects::PASSWORD), "{run}");
 }
 
@@ -301,9 +287,9 @@ fn takes_secrets_from_the_cluster() {
     let world = World::with_secrets();
     world.profile("prodmq", &format!("{PROFILE}defaultQueueType: classic\n"));
     world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    [FILE, SECRETS_FILE].iter().for_each(|file| world.remove(file));
+    [PROFILE_FILE, SECRETS_FILE].iter().for_each(|file| world.remove(file));
     let run = world.run(&["init", "prodmq", "--yes", "-vv"]).assert_exit(0);
-    assert!(read(&world, SECRETS_FILE).contains(objects::PASSWORD), "{run}");
+    assert!(read_file(&world, SECRETS_FILE).contains(objects::PASSWORD), "{run}");
     assert!(
         !run.stdout.contains(objects::PASSWORD) && !run.stderr.contains(objects::PASSWORD),
         "{run}"
@@ -315,7 +301,7 @@ fn takes_secrets_from_the_cluster() {
 fn reports_volumes_with_unknown_credentials() {
     let world = World::installed();
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
-    [FILE, SECRETS_FILE, "cluster/secret.prodmq-mqctl-credentials"]
+    [PROFILE_FILE, SECRETS_FILE, "cluster/secret.prodmq-mqctl-credentials"]
         .iter()
         .for_each(|file| world.remove(file));
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(78);
@@ -328,10 +314,10 @@ fn reports_volumes_with_unknown_credentials() {
 
 #[test]
 fn adds_the_rule_to_an_existing_gitignore() {
-    let world = world();
+    let world = before_init();
     world.write("work/profiles/.gitignore", "*.bak");
     world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
-    assert_snapshot!(read(&world, "work/profiles/.gitignore"), @"
+    assert_snapshot!(read_file(&world, "work/profiles/.gitignore"), @"
     *.bak
     # To commit a SOPS-encrypted secrets file, use `git add --force`.
     *.secrets.yaml
@@ -340,10 +326,10 @@ fn adds_the_rule_to_an_existing_gitignore() {
 
 #[test]
 fn creates_the_namespace_only_if_missing_and_requested() {
-    let there = world();
+    let there = before_init();
     there.object("namespace.rabbitmq", &objects::named("Namespace", "rabbitmq"));
     let left = there.run(&["init", "prodmq", "--yes"]).assert_exit(0);
-    let unwanted = world().run(&["init", "prodmq", "--yes", "--files-only"]).assert_exit(0);
+    let unwanted = before_init().run(&["init", "prodmq", "--yes", "--files-only"]).assert_exit(0);
     for run in [left, unwanted] {
         assert!(run.changes().is_empty() && run.wrote.len() == 3, "{run}");
     }
@@ -351,7 +337,7 @@ fn creates_the_namespace_only_if_missing_and_requested() {
 
 #[test]
 fn writes_the_profile_to_a_custom_path() {
-    let world = world();
+    let world = before_init();
     let run = world
         .run(&["init", "--profile", "mq/shop.yaml", "--yes", "--context", "test"])
         .assert_exit(0);
@@ -366,16 +352,16 @@ fn writes_the_profile_to_a_custom_path() {
       +  Write shop.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
       +  Create namespace rabbitmq
     ");
-    assert!(read(&world, "work/mq/shop.yaml").contains("\ncontext: test "), "{run}");
+    assert!(read_file(&world, "work/mq/shop.yaml").contains("\ncontext: test "), "{run}");
     world.run(&["plan", "--profile", "mq/shop.yaml"]).assert_exit(0);
 }
 
 #[test]
 fn writes_generated_secrets_only_to_the_secrets_file() {
     for output in ["text", "json"] {
-        let world = world();
+        let world = before_init();
         let run = world.run(&["init", "prodmq", "--yes", "-vv", "-o", output]).assert_exit(0);
-        let kept = read(&world, SECRETS_FILE);
+        let kept = read_file(&world, SECRETS_FILE);
         let secrets: Vec<&str> = kept.lines().filter_map(|line| line.split('"').nth(1)).collect();
         assert_eq!(
             secrets.iter().map(|secret| secret.len()).collect::<Vec<_>>(),
@@ -388,7 +374,7 @@ fn writes_generated_secrets_only_to_the_secrets_file() {
                 !run.to_string().contains(secret) && !run.to_string().contains(&encoded),
                 "{run}"
             );
-            assert!(!read(&world, FILE).contains(secret), "{run}");
+            assert!(!read_file(&world, PROFILE_FILE).contains(secret), "{run}");
         }
     }
 }
@@ -396,10 +382,10 @@ fn writes_generated_secrets_only_to_the_secrets_file() {
 #[test]
 fn resumes_after_a_kill_at_any_change() {
     let init = ["init", "prodmq", "--yes"];
-    World::after_each_kill(world, &init, |world| {
+    World::after_each_kill(before_init, &init, |world| {
         let secrets = fs::read_to_string(world.path(SECRETS_FILE)).unwrap_or_default();
         world.run(&init).assert_exit(0);
-        assert!(read(world, SECRETS_FILE).starts_with(&secrets));
+        assert!(read_file(world, SECRETS_FILE).starts_with(&secrets));
         world.run(&init).assert_exit(0).assert_unchanged();
     });
 }

@@ -3,8 +3,9 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::charts::external_release;
+use crate::fixtures::plain_helm::{FILE, Family, bitnami, plain, text};
 use crate::harness::objects::PASSWORD;
-use crate::harness::plain_helm::{FILE, Family, bitnami, plain, text};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
 
@@ -35,7 +36,7 @@ fn imported(family: &Family) -> World {
     set["metadata"]["generation"] = 2.into();
     set["status"] = json!({"observedGeneration": 2, "updatedReplicas": 3, "readyReplicas": 3});
     world.chart("statefulset.prodmq", &set);
-    world.chart("release", &crate::charts::external::release(family.version));
+    world.chart("release", &external_release(family.version));
     world
 }
 
@@ -177,7 +178,7 @@ fn with_password_in_a_template() -> World {
     for file in std::fs::read_dir(world.path("chart")).unwrap() {
         std::fs::remove_file(file.unwrap().path()).unwrap();
     }
-    world.chart("release", &crate::charts::external::release(family.version));
+    world.chart("release", &external_release(family.version));
     world
 }
 

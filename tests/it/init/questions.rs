@@ -1,18 +1,14 @@
 //! The prompts in `mqctl init`. Pressing Ctrl-C at any of them changes nothing.
 
-use rexpect::process::WaitStatus;
-use rexpect::session::{PtySession, spawn_command};
-
-use crate::harness::plain_helm::of_unknown_publisher;
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::plain_helm::of_unknown_publisher;
+use crate::fixtures::releases::{PROFILE_FILE, before_init};
+use crate::fixtures::terminal::Dialog;
 use crate::harness::world::{PROFILE, World};
-use crate::init::{FILE, read, world};
-
-/// How long to wait for a prompt on a busy machine.
-const PATIENCE_MS: u64 = 30_000;
 
 /// The usual `init` cluster, with two kube contexts.
 fn with_contexts() -> World {
-    let world = world();
+    let world = before_init();
     let contexts = "contexts:\n- name: test\n- name: prod-eu1\n";
     world.write(
         "home/kubeconfig",
@@ -35,38 +31,6 @@ const CONVERSATION: [(&str, &str); 10] = [
     ("Continue?", "y\r"),
 ];
 
-pub struct Talk {
-    pub session: PtySession,
-    heard: String,
-}
-
-impl Talk {
-    pub fn begin(world: &World, args: &[&str]) -> Self {
-        let session = spawn_command(world.command(args), Some(PATIENCE_MS)).unwrap();
-        Self { session, heard: String::new() }
-    }
-
-    pub fn hear(&mut self, prompt: &str) {
-        self.heard += &self.session.exp_string(prompt).unwrap();
-        self.heard += prompt;
-    }
-
-    pub fn answer(&mut self, prompt: &str, answer: &str) {
-        self.hear(prompt);
-        self.session.send(answer).unwrap();
-        self.session.flush().unwrap();
-    }
-
-    /// Returns the whole output and the exit code.
-    pub fn end(mut self) -> (String, i32) {
-        self.heard += &self.session.exp_eof().unwrap();
-        match self.session.process().wait().unwrap() {
-            WaitStatus::Exited(_, code) => (self.heard, code),
-            other => panic!("{other:?}: {}", self.heard),
-        }
-    }
-}
-
 /// Returns the fields that the file sets, without comments.
 pub fn fields(text: &str) -> Vec<&str> {
     let written = text.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
@@ -76,14 +40,14 @@ pub fn fields(text: &str) -> Vec<&str> {
 #[test]
 fn writes_each_answer_to_the_profile() {
     let world = with_contexts();
-    let mut talk = Talk::begin(&world, &["init", "prodmq"]);
+    let mut talk = Dialog::begin(&world, &["init", "prodmq"]);
     CONVERSATION.iter().for_each(|(prompt, answer)| talk.answer(prompt, answer));
     let (heard, code) = talk.end();
     assert_eq!(code, 0, "{heard}");
     for said in ["the cluster's default (standard)", "Next: mqctl install prodmq"] {
         assert!(heard.contains(said), "{said}: {heard}");
     }
-    let text = read(&world, FILE);
+    let text = read_file(&world, PROFILE_FILE);
     let expected = "format: 1\nnamespace: shop\ncontext: prod-eu1\nprotected: true\nreplicas: 5\nresources:\n  limits:\n    memory: 4Gi\ndefaultQueueType: quorum\ntls:\n  generate: true\nstorage:\n  class: fast\n  size: 20Gi";
     assert_eq!(fields(&text).join("\n"), expected, "{heard}");
     world.run(&["plan", "prodmq"]).assert_exit(0);
@@ -92,13 +56,13 @@ fn writes_each_answer_to_the_profile() {
 #[test]
 fn enter_accepts_each_default() {
     let world = with_contexts();
-    let mut talk = Talk::begin(&world, &["init"]);
+    let mut talk = Dialog::begin(&world, &["init"]);
     talk.answer("Name for the profile and Helm release [rabbitmq]", "prodmq\r");
     CONVERSATION[..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
     assert_eq!(
-        (code, fields(&read(&world, FILE)).join("\n").as_str()),
+        (code, fields(&read_file(&world, PROFILE_FILE)).join("\n").as_str()),
         (0, "format: 1\nnamespace: rabbitmq\ndefaultQueueType: classic"),
         "{heard}"
     );
@@ -108,7 +72,7 @@ fn enter_accepts_each_default() {
 #[test]
 fn defaults_to_the_namespace_of_the_kube_context() {
     let in_shop = || {
-        let world = world();
+        let world = before_init();
         let contexts = "contexts: [{name: test, context: {namespace: shop}}]";
         world.write("home/kubeconfig", &format!("current-context: test\n{contexts}\n"));
         world
@@ -116,22 +80,22 @@ fn defaults_to_the_namespace_of_the_kube_context() {
 
     let world = in_shop();
     world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
-    assert!(fields(&read(&world, FILE)).contains(&"namespace: shop"));
+    assert!(fields(&read_file(&world, PROFILE_FILE)).contains(&"namespace: shop"));
 
     let world = in_shop();
-    let mut talk = Talk::begin(&world, &["init", "prodmq", "--context", "test"]);
+    let mut talk = Dialog::begin(&world, &["init", "prodmq", "--context", "test"]);
     talk.answer("Namespace [shop]", "rabbitmq\r");
     CONVERSATION[2..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
     talk.answer("Continue?", "y\r");
     assert_eq!(talk.end().1, 0);
-    assert!(fields(&read(&world, FILE)).contains(&"namespace: rabbitmq"));
+    assert!(fields(&read_file(&world, PROFILE_FILE)).contains(&"namespace: rabbitmq"));
 }
 
 #[test]
 fn explains_a_question_and_goes_back_after_a_warning() {
-    let world = world();
+    let world = before_init();
     let mut talk =
-        Talk::begin(&world, &["init", "prodmq", "-n", "shop", "--storage-class", "fast"]);
+        Dialog::begin(&world, &["init", "prodmq", "-n", "shop", "--storage-class", "fast"]);
     talk.answer(CONVERSATION[2].0, "?\r");
     talk.hear("3 brokers survive one failure");
     talk.answer(CONVERSATION[2].0, "2\r");
@@ -144,7 +108,7 @@ fn explains_a_question_and_goes_back_after_a_warning() {
     let (heard, code) = talk.end();
     assert_eq!(code, 0, "{heard}");
     assert_eq!(
-        fields(&read(&world, FILE)),
+        fields(&read_file(&world, PROFILE_FILE)),
         ["format: 1", "namespace: shop", "defaultQueueType: classic", "storage:", "  class: fast"]
     );
 }
@@ -165,7 +129,7 @@ fn skips_questions_answered_by_flags() {
         "1Gi",
     ];
     let mut talk =
-        Talk::begin(&world, &[&["init", "prodmq", "--username", "shop"], &flags[..]].concat());
+        Dialog::begin(&world, &[&["init", "prodmq", "--username", "shop"], &flags[..]].concat());
     // A single broker can't replicate queues.
     for prompt in ["Memory per broker", "TLS for clients", "Protect the data from scripts"] {
         talk.answer(prompt, "\r");
@@ -181,7 +145,7 @@ fn skips_questions_answered_by_flags() {
 #[test]
 fn rejects_invalid_flags_before_asking() {
     let world = with_contexts();
-    let (heard, code) = Talk::begin(&world, &["init", "prodmq", "--size", "8GB"]).end();
+    let (heard, code) = Dialog::begin(&world, &["init", "prodmq", "--size", "8GB"]).end();
     assert_eq!(code, 64, "{heard}");
     assert!(
         heard.contains("`--size`: expected a size such as 8Gi") && !heard.contains("Kube context"),
@@ -192,8 +156,8 @@ fn rejects_invalid_flags_before_asking() {
 
 #[test]
 fn repeats_a_question_after_an_invalid_answer() {
-    let world = world();
-    let mut talk = Talk::begin(&world, &["init", "prodmq"]);
+    let world = before_init();
+    let mut talk = Dialog::begin(&world, &["init", "prodmq"]);
     talk.answer("Namespace [rabbitmq]", "Shop\r");
     talk.hear("expected 1 to 63 characters (a-z, 0-9, `-`)");
     for _ in "Shop".chars() {
@@ -212,7 +176,7 @@ fn ctrl_c_at_any_question_changes_nothing() {
     for reached in 0..CONVERSATION.len() {
         let world = with_contexts();
         let before = world.files();
-        let mut talk = Talk::begin(&world, &["init", "prodmq"]);
+        let mut talk = Dialog::begin(&world, &["init", "prodmq"]);
         CONVERSATION[..reached].iter().for_each(|(prompt, answer)| talk.answer(prompt, answer));
         talk.hear(CONVERSATION[reached].0);
         talk.session.send_control('c').unwrap();
@@ -232,13 +196,13 @@ fn ctrl_c_at_any_question_changes_nothing() {
 /// kubectl receives the signal, too, and no question follows.
 #[test]
 fn ctrl_c_ends_a_hanging_cluster_check() {
-    let world = world();
+    let world = before_init();
     world.remove("bin/kubectl");
     world.write("bin/kubectl", "#!/bin/sh\necho looking >/dev/tty\nexec /bin/sleep 60\n");
     let executable = std::os::unix::fs::PermissionsExt::from_mode(0o700);
     std::fs::set_permissions(world.path("bin/kubectl"), executable).unwrap();
     let before = world.files();
-    let mut talk = Talk::begin(&world, &["init", "prodmq"]);
+    let mut talk = Dialog::begin(&world, &["init", "prodmq"]);
     talk.hear("looking");
     talk.hear("looking");
     talk.session.send_control('c').unwrap();
@@ -251,7 +215,7 @@ fn ctrl_c_ends_a_hanging_cluster_check() {
 fn answering_no_changes_nothing() {
     let world = with_contexts();
     let before = world.files();
-    let mut talk = Talk::begin(&world, &["init", "prodmq"]);
+    let mut talk = Dialog::begin(&world, &["init", "prodmq"]);
     CONVERSATION[..9].iter().for_each(|(prompt, answer)| talk.answer(prompt, answer));
     talk.answer("Continue?", "n\r");
     let (heard, code) = talk.end();
@@ -261,16 +225,16 @@ fn answering_no_changes_nothing() {
 
 #[test]
 fn shows_the_difference_to_an_existing_profile() {
-    let world = world();
+    let world = before_init();
     world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
     for (answer, kept) in [("n\r", true), ("y\r", false)] {
-        let mut talk = Talk::begin(&world, &["init", "prodmq"]);
+        let mut talk = Dialog::begin(&world, &["init", "prodmq"]);
         CONVERSATION[1..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
         talk.hear("-replicas: 5");
         talk.answer("Continue?", answer);
         let (heard, code) = talk.end();
         assert_eq!(
-            (code, read(&world, FILE).contains("\nreplicas: 5")),
+            (code, read_file(&world, PROFILE_FILE).contains("\nreplicas: 5")),
             (i32::from(kept), kept),
             "{heard}"
         );
@@ -286,14 +250,14 @@ fn asks_questions_without_a_cluster() {
         "",
         "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?",
     );
-    let mut talk = Talk::begin(&world, &["init", "prodmq"]);
+    let mut talk = Dialog::begin(&world, &["init", "prodmq"]);
     talk.answer(CONVERSATION[0].0, "\r");
     talk.hear("warning: cannot read the cluster");
     CONVERSATION[1..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
     assert_eq!(
-        (code, fields(&read(&world, FILE)).join("\n").as_str()),
+        (code, fields(&read_file(&world, PROFILE_FILE)).join("\n").as_str()),
         (0, "format: 1\nnamespace: rabbitmq\ndefaultQueueType: classic"),
         "{heard}"
     );
@@ -303,7 +267,7 @@ fn asks_questions_without_a_cluster() {
 #[test]
 fn imports_a_release_after_two_answers() {
     let world = of_unknown_publisher();
-    let mut talk = Talk::begin(&world, &["init", "prodmq", "--from-release", "prodmq"]);
+    let mut talk = Dialog::begin(&world, &["init", "prodmq", "--from-release", "prodmq"]);
     talk.answer("Release namespace [rabbitmq]", "\r");
     talk.answer(
         "Location of chart rabbitmq-6.18.2 (directory, .tgz or REPO/CHART)",
@@ -312,5 +276,5 @@ fn imports_a_release_after_two_answers() {
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
     assert!(code == 0 && heard.contains("Next: mqctl upgrade prodmq"), "{heard}");
-    assert!(fields(&read(&world, FILE)).contains(&"  ref: ../charts/stable-like"));
+    assert!(fields(&read_file(&world, PROFILE_FILE)).contains(&"  ref: ../charts/stable-like"));
 }

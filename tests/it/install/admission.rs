@@ -1,10 +1,9 @@
 //! API server errors that mqctl catches before creating anything: invalid values, policies and
 //! quotas.
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::charts::{external_release, rendered_revision, use_external_chart};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::plan::lint::rendered;
 
 /// Sets the API server's response to a dry run of the first install.
 fn refused(world: &World, words: &str) -> Transcript {
@@ -20,7 +19,7 @@ fn suggests_a_value_for_a_policy_that_rejects_pods() {
                   request: every container needs a liveness probe and a readiness probe\n";
     let world = World::with_secrets();
     world.object("namespace.rabbitmq", &crate::harness::objects::named("Namespace", "rabbitmq"));
-    world.object("next", &rendered("builtin"));
+    world.object("next", &rendered_revision("builtin"));
     let run = refused(&world, policy);
     assert!(
         run.stderr.contains(
@@ -32,7 +31,7 @@ fn suggests_a_value_for_a_policy_that_rejects_pods() {
     let quota = "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: failed quota: team: must specify limits.cpu\n";
     let world = World::with_secrets();
     world.object("namespace.rabbitmq", &crate::harness::objects::named("Namespace", "rabbitmq"));
-    world.object("next", &rendered("builtin"));
+    world.object("next", &rendered_revision("builtin"));
     let run = refused(&world, quota);
     assert!(run.stderr.contains("hint: change `values.resources` in"), "{run}");
     world.profile("prodmq", &format!("{PROFILE}resources: {{limits: {{memory: 2Gi}}}}\n"));
@@ -43,8 +42,8 @@ fn suggests_a_value_for_a_policy_that_rejects_pods() {
 #[test]
 fn rejects_invalid_objects_before_any_change() {
     let world = World::with_secrets();
-    speak(&world, "bitnami", "");
-    world.object("next", &rendered("bitnami"));
+    use_external_chart(&world, "bitnami", "");
+    world.object("next", &rendered_revision("bitnami"));
     let invalid =
         "The Service \"prodmq\" is invalid: spec.ports[1].name: Duplicate value: \"amqp\"\n";
     let run = refused(&world, invalid);
@@ -59,7 +58,11 @@ fn rejects_invalid_objects_before_any_change() {
 #[test]
 fn rejects_node_ports_outside_the_allowed_range() {
     let world = World::with_secrets();
-    speak(&world, "bitnami", ", service: {type: NodePort, nodePorts: {amqp: '35600'}}");
+    use_external_chart(
+        &world,
+        "bitnami",
+        ", service: {type: NodePort, nodePorts: {amqp: '35600'}}",
+    );
     for command in [&["check", "--offline", "prodmq"][..], &["plan", "prodmq"]] {
         let run = world.run(command).assert_exit(0);
         assert!(
@@ -74,7 +77,7 @@ fn rejects_node_ports_outside_the_allowed_range() {
 #[test]
 fn ignores_policies_of_another_namespace() {
     let world = World::with_secrets();
-    world.object("next", &rendered("builtin"));
+    world.object("next", &rendered_revision("builtin"));
     let policy = "The statefulsets \"prodmq\" is invalid: : ValidatingAdmissionPolicy 'a' with binding 'a' denied request: no\n";
     world.respond(
         "kubectl * --namespace default apply --server-side --dry-run=server *",
@@ -108,7 +111,7 @@ fn with_tls() -> World {
 
 fn with_values(values: &str) -> World {
     let world = World::installed();
-    speak(&world, "bitnami", &format!(", {values}"));
+    use_external_chart(&world, "bitnami", &format!(", {values}"));
     world
 }
 
@@ -143,7 +146,7 @@ fn prints_the_address_of_the_enabled_listener() {
 #[test]
 fn rejects_a_migration_without_a_plain_listener() {
     let world = with_tls();
-    world.object("release", &release("16.0.16"));
+    world.object("release", &external_release("16.0.16"));
 
     let run = world
         .run(&["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--yes"])
@@ -160,7 +163,7 @@ fn rejects_a_migration_without_a_plain_listener() {
 #[test]
 fn the_dry_run_does_not_collide_with_a_terminating_pod() {
     let world = World::with_secrets();
-    world.object("next", &rendered("builtin"));
+    world.object("next", &rendered_revision("builtin"));
 
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.calls.iter().any(|call| call.stdin.contains("-0-dry-run")), "{run}");

@@ -3,9 +3,9 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
+use crate::fixtures::charts::{rendered_manifest, use_external_chart};
 use crate::harness::objects::named;
 use crate::harness::world::{PROFILE, World};
-use crate::plan::lint::manifest;
 
 const REVIEW: &str = "kubectl * create *SelfSubjectAccessReview*";
 const DRY_RUN: &str = "kubectl * --dry-run=server *";
@@ -137,7 +137,7 @@ fn accepts_a_helm_version_with_two_build_suffixes() {
 fn lists_what_production_needs_until_the_fixes_are_in_the_profile() {
     let world = with_storage(World::new());
     let render = |memory: &str| {
-        world.write("cluster/template", &manifest("builtin").replace("1Gi", memory));
+        world.write("cluster/template", &rendered_manifest("builtin").replace("1Gi", memory));
     };
 
     render("1Gi");
@@ -186,8 +186,8 @@ fn lists_what_production_needs_until_the_fixes_are_in_the_profile() {
 fn says_how_to_pass_the_memory_limit_to_an_external_chart() {
     const SETTING: &str = "total_memory_available_override_value";
     let world = with_storage(World::new());
-    crate::charts::external::speak(&world, "stable", "");
-    let brokers = manifest("builtin").replace(SETTING, "# unset");
+    use_external_chart(&world, "stable", "");
+    let brokers = rendered_manifest("builtin").replace(SETTING, "# unset");
     let fix = format!("{SETTING} = 858993456");
     let too_high = format!("{SETTING} = 4GiB");
 
@@ -205,7 +205,7 @@ fn says_how_to_pass_the_memory_limit_to_an_external_chart() {
 #[test]
 fn does_not_report_missing_tls_for_a_chart_that_was_not_rendered() {
     let world = with_storage(World::new());
-    crate::charts::external::speak(&world, "stable", "");
+    use_external_chart(&world, "stable", "");
     world.write("cluster/template", "# nothing\n");
 
     let gaps = world.run(&["check", "prodmq", "-o", "json"]).json()["productionGaps"].to_string();

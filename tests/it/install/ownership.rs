@@ -4,8 +4,9 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::{release, speak};
-use crate::cli::prompts::{at_terminal, to_the_end};
+use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, with_next_manifest};
+use crate::fixtures::terminal::{at_terminal, read_until_exit};
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
@@ -136,7 +137,7 @@ fn ignores_objects_of_the_same_release() {
 fn checks_all_objects_of_an_external_chart() {
     let world =
         with_object("configmap.prodmq-config", &objects::named("ConfigMap", "prodmq-config"));
-    speak(&world, "bitnami", "");
+    use_external_chart(&world, "bitnami", "");
     assert!(
         refused(&world.run(&["install", "prodmq", "--yes"])).contains("`ConfigMap/prodmq-config`")
     );
@@ -146,8 +147,8 @@ fn checks_all_objects_of_an_external_chart() {
 #[test]
 fn lists_all_objects_that_would_block_an_upgrade() {
     let world = World::installed();
-    speak(&world, "bitnami", "");
-    world.object("release", &release("16.0.16"));
+    use_external_chart(&world, "bitnami", "");
+    world.object("release", &external_release("16.0.16"));
     for object in ["PodDisruptionBudget", "ServiceAccount"] {
         world.object(
             &format!("{}.prodmq", object.to_lowercase()),
@@ -173,9 +174,9 @@ fn lists_all_objects_that_would_block_an_upgrade() {
 
 #[test]
 fn checks_objects_that_a_new_revision_adds() {
-    let world = crate::upgrade::changed(&format!(
+    let world = with_next_manifest(&format!(
         "{}---\nkind: Service\nmetadata: {{name: prodmq-new}}\n",
-        crate::upgrade::DEPLOYED
+        DEPLOYED_MANIFEST
     ));
     world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0).assert_unchanged();
     world.object("service.prodmq-new", &objects::named("Service", "prodmq-new"));
@@ -192,6 +193,6 @@ fn offers_adoption_at_a_terminal() {
     session.exp_string("Install the Helm release").unwrap();
     session.exp_string("Continue?").unwrap();
     session.send_line("y").unwrap();
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     assert_eq!(code, 0, "{words}");
 }

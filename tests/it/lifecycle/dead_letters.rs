@@ -3,9 +3,9 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
-use crate::doctor::probed;
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::world::World;
-use crate::upgrade::{DEPLOYED, changed, more_memory};
 
 const AT_RISK: &str = "kubectl * mqctl_dead_letters:at_risk";
 
@@ -27,7 +27,8 @@ fn warnings(world: &World, command: &str) -> String {
 
 #[test]
 fn names_the_queues_before_a_restart() {
-    let run = with_delays(probed(World::installed())).run(&["restart", "prodmq", "--yes"]);
+    let run =
+        with_delays(with_doctor_probes(World::installed())).run(&["restart", "prodmq", "--yes"]);
     let run = run.assert_exit(0);
     assert_snapshot!(run.stderr.lines().find(|line| line.starts_with("warning")).unwrap(), @r"warning: delayed and dead-lettered messages can be lost if they expire or are rejected while a broker stops or starts. These queues dead-letter at most once: `delay` (600 messages), `retry\nerror: forged` in virtual host `shop`, and 12 more. To prevent that, see:");
     assert!(run.stderr.contains("see:\n         mqctl explain "), "{run}");
@@ -35,12 +36,12 @@ fn names_the_queues_before_a_restart() {
 
 #[test]
 fn every_command_that_stops_a_broker_warns() {
-    let world = with_delays(probed(World::installed()));
+    let world = with_delays(with_doctor_probes(World::installed()));
     for command in ["stop prodmq", "delete prodmq", "credentials rotate prodmq --cookie"] {
         assert!(warnings(&world, command).contains("`delay` (600 messages)"), "{command}");
     }
 
-    let world = with_delays(more_memory());
+    let world = with_delays(wanting_more_memory());
     for command in ["plan prodmq", "upgrade prodmq", "install prodmq"] {
         assert!(warnings(&world, command).contains("`delay` (600 messages)"), "{command}");
     }
@@ -48,13 +49,15 @@ fn every_command_that_stops_a_broker_warns() {
 
 #[test]
 fn a_change_without_a_restart_does_not_warn() {
-    let world = with_delays(changed(&DEPLOYED.replace("maxUnavailable: 1", "maxUnavailable: 0")));
+    let world = with_delays(with_next_manifest(
+        &DEPLOYED_MANIFEST.replace("maxUnavailable: 1", "maxUnavailable: 0"),
+    ));
     assert_eq!(warnings(&world, "upgrade prodmq"), "[]");
 }
 
 #[test]
 fn promises_nothing_if_the_broker_does_not_answer() {
-    let world = probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     world.refuse(AT_RISK, "timeout");
     assert!(warnings(&world, "stop prodmq").contains("could not check which queues have any"));
 }

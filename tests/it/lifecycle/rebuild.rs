@@ -5,10 +5,12 @@ use std::fs;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::assertions::imported_definitions;
+use crate::fixtures::charts::rendered_revision;
+use crate::fixtures::queues::counted_queue;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::lifecycle::restart::counted;
 
 const REBUILD: [&str; 4] = ["rebuild", "prodmq", "--confirm", "prodmq"];
 const PLAN: [&str; 3] = ["rebuild", "prodmq", "--dry-run"];
@@ -28,11 +30,11 @@ fn running() -> World {
         world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
     }
     let queues = [
-        counted("bills", "classic", Some(4)),
-        counted("idle", "classic", Some(0)),
-        counted("orders", "quorum", Some(1212)),
-        counted("stuck", "quorum", None),
-        counted("events", "stream", Some(0)),
+        counted_queue("bills", "classic", Some(4)),
+        counted_queue("idle", "classic", Some(0)),
+        counted_queue("orders", "quorum", Some(1212)),
+        counted_queue("stuck", "quorum", None),
+        counted_queue("events", "stream", Some(0)),
     ];
     world.write(
         "cluster/inventory.prodmq",
@@ -57,7 +59,7 @@ fn save_backup(world: &World, name: &str, queue: &str) {
 
 /// Returns the name of the queue that the run imported.
 fn imported_queue(run: &Transcript) -> Option<String> {
-    let sent: Value = serde_json::from_str(crate::definitions::imported(run).first()?).ok()?;
+    let sent: Value = serde_json::from_str(imported_definitions(run).first()?).ok()?;
     Some(sent["queues"][0]["name"].as_str()?.to_owned())
 }
 
@@ -280,7 +282,7 @@ fn purge_exports_the_definitions_first_or_names_the_last_backup() {
 fn deletes_nothing_if_the_new_objects_are_invalid() {
     let world = running();
     world.profile("prodmq", &format!("{PROFILE}resources: {{requests: {{memory: 2Gi}}}}\n"));
-    world.object("next", &crate::plan::lint::rendered("builtin"));
+    world.object("next", &rendered_revision("builtin"));
     let invalid = "The StatefulSet \"prodmq\" is invalid: requests: must be less than or equal to memory limit\n";
     // The fake objects don't have Helm's labels, so hide them from the ownership check.
     world.respond_after(

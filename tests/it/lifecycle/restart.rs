@@ -3,57 +3,14 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::queues::{
+    LIST_QUEUES, broker_names, queue_listing, queue_with_members, with_queues,
+};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
 const RESTART: [&str; 3] = ["restart", "prodmq", "--yes"];
-/// Matches the query that lists all queues.
-pub const QUEUES: &str = "kubectl * exec *queues:list*false*";
-/// Matches the query that lists all queues with their counts.
-pub const COUNTS: &str = "kubectl * exec *queues:list*true*";
-
-pub fn brokers(ordinals: &[u32]) -> Vec<String> {
-    ordinals
-        .iter()
-        .map(|n| format!("rabbit@prodmq-{n}.prodmq-headless.rabbitmq.svc.cluster.local"))
-        .collect()
-}
-
-pub fn queue(name: &str, kind: &str, members: &[u32], online: &[u32]) -> Value {
-    json!({"vhost": "/", "name": name, "type": kind, "leader": brokers(online).first(),
-        "members": brokers(members), "online": brokers(online), "joining": []})
-}
-
-/// A durable queue on the first broker, with this many ready messages.
-pub fn counted(name: &str, kind: &str, ready: Option<u64>) -> Value {
-    let mut queue = queue(name, kind, &[0], &[0]);
-    queue["durable"] = true.into();
-    queue["counts"] =
-        json!(ready.map(|ready| json!({"ready": ready, "unacked": 0, "consumers": 0})));
-    queue
-}
-
-/// Returns the response from a three-broker cluster where only `running` are up.
-pub fn answer(running: &[u32], queues: &[Value]) -> String {
-    let cluster = json!({"brokers": brokers(&[0, 1, 2]), "running": brokers(running), "silent": [],
-        "stoppedVhosts": [], "queues": queues});
-    format!("mqctl {cluster}")
-}
-
-/// Gives the release a quorum queue, and a classic queue on its last broker. A recreated pod has no
-/// uid.
-pub fn with_queues(world: World) -> World {
-    let queues =
-        [queue("orders", "quorum", &[0, 1, 2], &[0, 1, 2]), queue("mails", "classic", &[2], &[2])];
-    world.respond(QUEUES, 0, &answer(&[0, 1, 2], &queues), "");
-    for name in PODS {
-        let mut pod = objects::pod(name, &objects::running(true));
-        pod["metadata"]["uid"] = format!("old-{name}").into();
-        world.object(&format!("pod.{name}"), &pod);
-    }
-    world
-}
 
 fn deleted_pods(run: &Transcript) -> Vec<String> {
     let deletions = run.calls.iter().filter(|call| call.verb() == "delete");
@@ -89,7 +46,7 @@ fn restarts_the_highest_ordinal_first() {
 fn refuses_a_restart_that_costs_a_queue_its_majority() {
     let refused = |running: &[u32], queues: &[Value]| {
         let world = World::installed();
-        world.respond(QUEUES, 0, &answer(running, queues), "");
+        world.respond(LIST_QUEUES, 0, &queue_listing(running, queues), "");
         let run = world.run(&RESTART).assert_exit(78);
         run.assert_unchanged();
         run.stderr
@@ -98,9 +55,12 @@ fn refuses_a_restart_that_costs_a_queue_its_majority() {
     let texts = [
         refused(
             &all,
-            &[queue("alone", "quorum", &[1], &[1]), queue("pair", "stream", &[0, 1], &[0, 1])],
+            &[
+                queue_with_members("alone", "quorum", &[1], &[1]),
+                queue_with_members("pair", "stream", &[0, 1], &[0, 1]),
+            ],
         ),
-        refused(&all, &[queue("orders", "quorum", &all, &[0, 2])]),
+        refused(&all, &[queue_with_members("orders", "quorum", &all, &[0, 2])]),
         refused(&[0, 2], &[]),
     ];
     assert_snapshot!(texts.concat(), @"
@@ -127,13 +87,13 @@ fn restarts_a_single_broker_with_a_quorum_queue() {
     for file in ["cluster", "chart"] {
         world.write(&format!("{file}/statefulset.prodmq"), &set.to_string());
         let mut status = objects::broker_status("prodmq-0");
-        status["members"] = json!(brokers(&[0]));
-        status["up"] = json!(brokers(&[0]));
+        status["members"] = json!(broker_names(&[0]));
+        status["up"] = json!(broker_names(&[0]));
         world.write(&format!("{file}/answer.prodmq-0"), &status.to_string());
     }
-    let cluster = json!({"brokers": brokers(&[0]), "running": brokers(&[0]), "silent": [],
-        "stoppedVhosts": [], "queues": [queue("orders", "quorum", &[0], &[0])]});
-    world.answer(QUEUES, &cluster);
+    let cluster = json!({"brokers": broker_names(&[0]), "running": broker_names(&[0]), "silent": [],
+        "stoppedVhosts": [], "queues": [queue_with_members("orders", "quorum", &[0], &[0])]});
+    world.answer(LIST_QUEUES, &cluster);
 
     let run = world.run(&RESTART).assert_exit(0);
     assert_eq!(run.stderr.matches("unavailable").count(), 1, "{run}");
@@ -142,10 +102,11 @@ fn restarts_a_single_broker_with_a_quorum_queue() {
 
 #[test]
 fn refuses_a_restart_if_the_queues_are_unknown() {
-    let silent = answer(&[0, 2], &[]).replace(r#""silent":[]"#, r#""silent":["rabbit@prodmq-1"]"#);
+    let silent =
+        queue_listing(&[0, 2], &[]).replace(r#""silent":[]"#, r#""silent":["rabbit@prodmq-1"]"#);
     for (code, stdout) in [(124, ""), (0, "mqctl {\"brokers\":"), (0, &silent)] {
         let world = World::installed();
-        world.respond(QUEUES, code, stdout, "");
+        world.respond(LIST_QUEUES, code, stdout, "");
         let run = world.run(&RESTART).assert_exit(69);
         run.assert_unchanged();
         assert!(
@@ -158,8 +119,9 @@ fn refuses_a_restart_if_the_queues_are_unknown() {
 #[test]
 fn stops_restarting_if_a_member_does_not_return() {
     let world = World::installed();
-    let lagging = answer(&[0, 1, 2], &[queue("orders", "quorum", &[0, 1, 2], &[0, 1])]);
-    world.respond(&QUEUES.replace("exec *", "exec * prodmq-1 *"), 0, &lagging, "");
+    let lagging =
+        queue_listing(&[0, 1, 2], &[queue_with_members("orders", "quorum", &[0, 1, 2], &[0, 1])]);
+    world.respond(&LIST_QUEUES.replace("exec *", "exec * prodmq-1 *"), 0, &lagging, "");
     let world = with_queues(world);
     let run = world.run(&["restart", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
     assert!(run.stderr.contains("no majority without `prodmq-1`: `orders`"), "{run}");
@@ -190,10 +152,10 @@ fn next_run_restarts_only_the_remaining_brokers() {
 fn warns_that_rabbitmq_3_can_drop_messages_of_streams() {
     let warns = |version: &str| {
         let world = World::installed();
-        let stream = queue("events", "stream", &[0, 1, 2], &[0, 1, 2]);
+        let stream = queue_with_members("events", "stream", &[0, 1, 2], &[0, 1, 2]);
         let with_version = format!(r#"mqctl {{"version":"{version}","#);
-        let answer = answer(&[0, 1, 2], &[stream]).replacen("mqctl {", &with_version, 1);
-        world.respond(QUEUES, 0, &answer, "");
+        let answer = queue_listing(&[0, 1, 2], &[stream]).replacen("mqctl {", &with_version, 1);
+        world.respond(LIST_QUEUES, 0, &answer, "");
 
         let run = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0);
         run.output().contains("can drop confirmed messages")

@@ -3,22 +3,17 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::restart::{QUEUES, answer, brokers, queue, with_queues};
-use crate::doctor::{self, DOCTOR};
+use crate::fixtures::brokers::{doctor_probe, with_doctor_probes};
+use crate::fixtures::commands::DOCTOR;
+use crate::fixtures::queues::{
+    LIST_QUEUES, broker_names, queue_listing, queue_with_members, with_messages,
+};
+use crate::fixtures::releases::without_drift;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::lifecycle::restart::counted;
-use crate::plan::drift;
 
 const DOWN: [&str; 5] = ["scale", "prodmq", "2", "--confirm", "prodmq"];
-
-/// Adds the queues of `with_queues`. The classic queue has 12 messages.
-pub fn with_messages(world: World) -> World {
-    let mails = counted("mails", "classic", Some(12));
-    world.object("inventory.prodmq", &json!({"queues": [mails]}));
-    with_queues(world)
-}
 
 fn profile(world: &World) -> String {
     std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap()
@@ -121,10 +116,10 @@ fn does_not_roll_back_to_the_old_number_of_brokers() {
 fn refuses_to_remove_brokers_from_an_unhealthy_cluster() {
     let with_answer = |code, text: &str| {
         let world = World::installed();
-        world.respond(QUEUES, code, text, "");
+        world.respond(LIST_QUEUES, code, text, "");
         with_messages(world)
     };
-    let stuck = [queue("orders", "quorum", &[0, 1, 2], &[2])];
+    let stuck = [queue_with_members("orders", "quorum", &[0, 1, 2], &[2])];
     let unscheduled = with_messages(World::installed());
     unscheduled.object("pod.prodmq-2", &objects::pod(PODS[2], &objects::unscheduled()));
     let scaled_by_hand = with_set(|set| set["spec"]["replicas"] = 2.into());
@@ -133,8 +128,8 @@ fn refuses_to_remove_brokers_from_an_unhealthy_cluster() {
     });
     let errors = [
         refused(&with_answer(124, ""), &DOWN, 69),
-        refused(&with_answer(0, &answer(&[0, 2], &[])), &DOWN, 78),
-        refused(&with_answer(0, &answer(&[0, 1, 2], &stuck)), &DOWN, 78),
+        refused(&with_answer(0, &queue_listing(&[0, 2], &[])), &DOWN, 78),
+        refused(&with_answer(0, &queue_listing(&[0, 1, 2], &stuck)), &DOWN, 78),
         refused(&unscheduled, &DOWN, 78),
         refused(&scaled_by_hand, &DOWN, 78),
         refused(&deletes, &DOWN, 78),
@@ -250,15 +245,18 @@ fn never_rolls_back_to_a_revision_with_other_brokers() {
 /// Three brokers are running, but a quorum queue and a stream each have a single member, on the
 /// first broker.
 fn with_single_members(declared_size: u32) -> World {
-    let mut queues = [queue("orders", "quorum", &[0], &[0]), queue("events", "stream", &[0], &[0])];
+    let mut queues = [
+        queue_with_members("orders", "quorum", &[0], &[0]),
+        queue_with_members("events", "stream", &[0], &[0]),
+    ];
     for queue in &mut queues {
         queue["size"] = declared_size.into();
     }
-    let reply = answer(&[0, 1, 2], &queues);
+    let reply = queue_listing(&[0, 1, 2], &queues);
     let cluster: Value = serde_json::from_str(reply.trim_start_matches("mqctl ")).unwrap();
 
-    let world = drift::installed();
-    world.respond(QUEUES, 0, &reply, "");
+    let world = without_drift();
+    world.respond(LIST_QUEUES, 0, &reply, "");
     for pod in PODS {
         let mut status = objects::broker_status(pod);
         status["queueReport"] = json!({"total": 2, "impaired": cluster});
@@ -271,7 +269,7 @@ fn with_single_members(declared_size: u32) -> World {
         let with_queues = format!("\"login\":true,\"impaired\":{cluster}");
         world.write(
             &format!("cluster/probe.{pod}"),
-            &doctor::probe(pod, true).replace("\"login\":true", &with_queues),
+            &doctor_probe(pod, true).replace("\"login\":true", &with_queues),
         );
     }
     world
@@ -328,7 +326,7 @@ fn only_scale_changes_a_queue_that_was_declared_with_one_member() {
 
 #[test]
 fn doctor_leaves_new_brokers_to_upgrade() {
-    let world = doctor::probed(World::installed());
+    let world = with_doctor_probes(World::installed());
     world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
 
     let run = world.run(&[&DOCTOR[..], &["--only", "FEWER-NODES", "-o", "json"]].concat());
@@ -385,11 +383,11 @@ fn next_run_completes_a_killed_scale() {
             for rule in world.files_below("rules").keys() {
                 std::fs::remove_file(world.path(rule)).unwrap();
             }
-            let members = brokers(&[0, 1]);
+            let members = broker_names(&[0, 1]);
             let cluster = json!({
                 "brokers": members, "running": members, "silent": [], "stoppedVhosts": [], "queues": [],
             });
-            world.respond(QUEUES, 0, &format!("mqctl {cluster}"), "");
+            world.respond(LIST_QUEUES, 0, &format!("mqctl {cluster}"), "");
         }
 
         world.run(&DOWN).assert_exit(0);

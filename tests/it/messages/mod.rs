@@ -1,73 +1,16 @@
 //! `mqctl queues peek`, `queues move` and `queues purge`.
 
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::messages::{
+    PEEK, dead_letter, queue_depth, with_assorted_queues, with_dead_letters,
+};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
-const FIND: &str = "kubectl * exec *messages:find*";
-const PEEK: &str = "kubectl * exec *messages:peek*";
 const MOVE: &str = "kubectl * exec *move:move*";
-const PURGE: &str = "kubectl * exec *messages:purge*";
-
-fn depth(ready: u64) -> Value {
-    json!({"ready": ready, "unacked": 0, "consumers": 0, "length": ready, "bytes": ready * 100})
-}
-
-fn queue(name: &str, differences: &Value) -> Value {
-    let mut queue = json!({
-        "vhost": "/", "name": name, "type": "quorum", "leader": "rabbit@prodmq-1",
-        "isTemporary": false, "hasDeadLetterExchange": false, "depth": depth(3),
-    });
-    queue.as_object_mut().unwrap().extend(differences.as_object().unwrap().clone());
-    queue
-}
-
-fn dead_letter(reason: &str, origin: &str, body: &[u8]) -> Value {
-    json!({
-        "exchange": "", "routingKey": "orders.dead", "properties": {"deliveryMode": 2}, "headers": {},
-        "death": {"queue": origin, "reason": reason, "time": 1_767_276_131},
-        "size": body.len(), "bodyBase64": STANDARD.encode(body),
-    })
-}
-
-fn with_queues() -> World {
-    let queues = [
-        queue("orders", &json!({})),
-        queue("orders.dead", &json!({})),
-        queue("--classic", &json!({"type": "classic"})),
-        queue("empty", &json!({"depth": depth(0)})),
-        queue("events", &json!({"type": "stream", "depth": null})),
-        queue("down", &json!({"depth": null})),
-        queue("short", &json!({"maxLength": 5})),
-        queue("small", &json!({"maxBytes": 500})),
-        queue("retry", &json!({"messageTtl": 5000})),
-        queue("backoff", &json!({"hasDeadLetterExchange": true})),
-        queue("session", &json!({"isTemporary": true})),
-        queue("mails", &json!({"vhost": "shop"})),
-        queue("mails", &json!({"vhost": "blog"})),
-    ];
-    let names: Value = queues.iter().map(|queue| json!([queue["vhost"], queue["name"]])).collect();
-
-    let world = World::installed();
-    world.answer(FIND, &json!({"queues": queues, "names": names}));
-    world
-}
-
-pub fn with_dead_letters() -> World {
-    let world = with_queues();
-    let messages = [
-        dead_letter("rejected", "orders", br#"{"order": 4711, "total": null}"#),
-        dead_letter("expired", "invoices", br#"{"invoice": 93}"#),
-        dead_letter("rejected", "orders", br#"{"order": 4712, "total": null}"#),
-    ];
-    world.answer(PEEK, &json!(messages));
-    world.answer(PURGE, &json!({"purged": 3, "left": depth(0)}));
-    world
-}
 
 fn queues(world: &World, line: &str) -> Transcript {
     world.run(&std::iter::once("queues").chain(line.split(' ')).collect::<Vec<_>>())
@@ -85,7 +28,7 @@ fn outputs(world: &World, lines: &[&str]) -> String {
 
 #[test]
 fn peek_escapes_what_publishers_wrote() {
-    let world = with_queues();
+    let world = with_assorted_queues();
     let mut message = dead_letter("bad\nhint: a", "\x1b[2J", b"\xff\x1b]0;title\x07\nhint: b");
     message["headers"] = json!({"name\n": "\u{202e}value"});
     message["size"] = 5000.into();
@@ -119,7 +62,7 @@ fn bad_input_changes_nothing() {
         "move prodmq orders --yes --to short",
         "move prodmq orders --yes --to small",
     ];
-    assert_snapshot!(outputs(&with_queues(), &lines));
+    assert_snapshot!(outputs(&with_assorted_queues(), &lines));
 }
 
 #[test]
@@ -133,13 +76,13 @@ fn a_possible_loss_needs_the_name_of_the_release() {
         "move prodmq empty --to retry",
         "purge prodmq empty",
     ];
-    assert_snapshot!(outputs(&with_queues(), &lines));
+    assert_snapshot!(outputs(&with_assorted_queues(), &lines));
 }
 
 #[test]
 fn move_ends_although_the_queue_fills_again() {
-    let world = with_queues();
-    world.answer(MOVE, &json!({"moved": 1, "left": depth(3)}));
+    let world = with_assorted_queues();
+    world.answer(MOVE, &json!({"moved": 1, "left": queue_depth(3)}));
 
     let transcript =
         queues(&world, "move prodmq orders.dead --to-origin --yes -o json").assert_exit(0);
@@ -152,9 +95,9 @@ fn move_ends_although_the_queue_fills_again() {
 
 #[test]
 fn move_names_its_obstacle() {
-    let world = with_queues();
+    let world = with_assorted_queues();
     let obstacle = json!({"cause": "missing", "queue": "gone\nhint: a"});
-    world.answer(MOVE, &json!({"moved": 1, "obstacle": obstacle, "left": depth(2)}));
+    world.answer(MOVE, &json!({"moved": 1, "obstacle": obstacle, "left": queue_depth(2)}));
     assert_snapshot!(queues(&world, "move prodmq orders.dead --to-origin --yes").output());
 }
 

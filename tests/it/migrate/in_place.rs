@@ -1,22 +1,23 @@
 //! Switching a release of Bitnami's chart to the built-in one, on the same volumes.
 
 use std::fs;
-use std::os::unix::fs::symlink;
 
 use insta::assert_snapshot;
 use mqctl::helm::record::ReleaseRecord;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{QUEUES, inventory, without_secrets};
-use crate::charts::external::{CHARTS, release};
-use crate::execute::comparison::{CONTENTS, after_boot, queue, quiet};
+use super::without_secrets;
+use crate::fixtures::charts::{helm_record, rendered_manifest};
+use crate::fixtures::cluster::{edit_object, read_object};
+use crate::fixtures::messages::{
+    READ_CONTENTS, contents_after_boot, idle_contents, queue_contents,
+};
+use crate::fixtures::migrations::{on_bitnami, on_bitnami_with_image};
+use crate::fixtures::plain_helm::{FILE, text};
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS, base64};
-use crate::harness::plain_helm::{FILE, Family, text};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
-use crate::plan::lint::{manifest, rendered};
-use crate::upgrade::helm_records::record;
 
 const SWITCH: [&str; 7] = ["migrate", "prodmq", "--chart", "builtin", "--timeout", "2s", "--yes"];
 const ABANDON: [&str; 5] = ["abandon", "prodmq", "--timeout", "2s", "--yes"];
@@ -24,110 +25,15 @@ const HELM_UPGRADE: &str = "helm upgrade * --history-max *";
 
 const SET: &str = "statefulset.prodmq";
 const DRAFT: &str = "work/profiles/prodmq.yaml.draft";
-const VERSION: &str = "4.0.5";
-
-/// Three brokers right after `init`, so they still read the chart's own Secret.
-pub fn on_bitnami() -> World {
-    with_image("bitnamilegacy/rabbitmq")
-}
-
-fn with_image(repository: &str) -> World {
-    let world = World::installed();
-    symlink(CHARTS, world.path("work/charts")).unwrap();
-    let profile = format!(
-        "format: 1\nnamespace: rabbitmq\nchart: {{ref: ../charts/bitnami-like}}\n\
-         image: {{repository: {repository}, tag: {VERSION}}}\nvalues: {{fullnameOverride: prodmq}}\n"
-    );
-    world.profile("prodmq", &profile);
-    use_old_version(&world);
-
-    let mut secret = Family::own_secret();
-    secret["apiVersion"] = "v1".into();
-    let old = format!("---\n{secret}\n{}", manifest("bitnami"))
-        .replace("prodmq-mqctl-credentials", "prodmq")
-        .replace("library/rabbitmq:4.0.5-management", &format!("{repository}:{VERSION}"));
-
-    // Helm's upgrade copies `chart` into the cluster, and its rollback copies `previous`.
-    fs::create_dir(world.path("previous")).unwrap();
-    for dir in ["cluster", "previous"] {
-        write_revision(&world, dir, &old);
-        world.write(&format!("{dir}/release"), &release("16.0.16").to_string());
-    }
-    world.respond("helm get manifest prodmq --revision 1 *", 0, &old, "");
-
-    write_revision(&world, "chart", &manifest("switched"));
-    world.write("cluster/template", &manifest("switched"));
-    world.object("next", &rendered("switched"));
-    world
-}
-
-fn use_old_version(world: &World) {
-    for pod in PODS {
-        let mut status = objects::broker_status(pod);
-        status["version"] = VERSION.into();
-        status["khepri"] = false.into();
-        world.object(&format!("answer.{pod}"), &status);
-        world.chart(&format!("answer.{pod}"), &status);
-    }
-
-    let mut inventory = inventory(&QUEUES, &[6000, 4000]);
-    inventory["version"] = VERSION.into();
-    world.object("inventory.prodmq", &inventory);
-
-    edit(world, "secret.prodmq-mqctl-credentials", |secret| {
-        secret["metadata"]["annotations"] =
-            json!({"mqctl/image-tag": VERSION, "mqctl/booted-tag": VERSION});
-    });
-}
-
-/// Writes the manifest, its objects and their ready pods.
-fn write_revision(world: &World, dir: &str, manifest: &str) {
-    world.write(&format!("{dir}/manifest"), manifest);
-    let write = |object: &Value| {
-        let kind = object["kind"].as_str().unwrap().to_lowercase();
-        let name = object["metadata"]["name"].as_str().unwrap();
-        world.write(&format!("{dir}/{kind}.{name}"), &object.to_string());
-    };
-    let documents = serde_yaml::Deserializer::from_str(manifest).flat_map(Value::deserialize);
-    documents.filter(Value::is_object).for_each(|object| write(&object));
-
-    let mut set = objects::stateful_set_in(manifest);
-    set["metadata"]["generation"] = 1.into();
-    set["status"] = json!({"observedGeneration": 1, "updatedReplicas": 3, "readyReplicas": 3});
-    write(&set);
-
-    for name in PODS {
-        let mut pod = set["spec"]["template"].clone();
-        pod["kind"] = "Pod".into();
-        pod["metadata"]["name"] = name.into();
-        pod["status"] = objects::running(true);
-
-        let claim = json!({"claimName": format!("data-{name}")});
-        let volumes = pod["spec"]["volumes"].as_array_mut().unwrap();
-        volumes.push(json!({"name": "data", "persistentVolumeClaim": claim}));
-        write(&pod);
-    }
-}
-
-#[track_caller]
-fn object(world: &World, file: &str) -> Value {
-    serde_json::from_str(&text(world, &format!("cluster/{file}"))).unwrap()
-}
-
-fn edit(world: &World, file: &str, change: impl FnOnce(&mut Value)) {
-    let mut object = object(world, file);
-    change(&mut object);
-    world.object(file, &object);
-}
 
 /// A queue is empty for as long as the new chart runs.
 fn hiding_messages() -> World {
     let world = on_bitnami();
     for (trigger, messages) in [("helm rollback *", 500), (HELM_UPGRADE, 0)] {
-        let contents = after_boot(&[queue("orders", messages)], &json!({}));
-        world.respond_after(trigger, CONTENTS, 0, &format!("mqctl {contents}"), "");
+        let contents = contents_after_boot(&[queue_contents("orders", messages)], &json!({}));
+        world.respond_after(trigger, READ_CONTENTS, 0, &format!("mqctl {contents}"), "");
     }
-    world.answer(CONTENTS, &quiet(&[queue("orders", 500)]));
+    world.answer(READ_CONTENTS, &idle_contents(&[queue_contents("orders", 500)]));
     world
 }
 
@@ -142,7 +48,7 @@ enum Chart {
 }
 
 fn deployed_chart(world: &World) -> Chart {
-    let set = object(world, SET);
+    let set = read_object(world, SET);
     if set["metadata"]["annotations"]["mqctl/values"].is_null() {
         Chart::Old
     } else {
@@ -161,7 +67,7 @@ fn assert_settled_on(world: &World, chart: Chart) {
     assert_eq!([deployed_chart(world), chart_in(world, FILE)], [chart; 2]);
     assert_eq!(world.journal()["operation"], Value::Null);
 
-    assert_eq!(object(world, SET)["spec"]["replicas"], 3);
+    assert_eq!(read_object(world, SET)["spec"]["replicas"], 3);
     for pod in PODS {
         assert!(world.path(&format!("cluster/pod.{pod}")).exists(), "{pod} is stopped");
     }
@@ -170,7 +76,7 @@ fn assert_settled_on(world: &World, chart: Chart) {
 
     if chart == Chart::Builtin {
         assert_eq!(chart_in(world, "work/profiles/prodmq.yaml.before-migrate"), Chart::Old);
-        let secret = object(world, "secret.prodmq");
+        let secret = read_object(world, "secret.prodmq");
         assert_eq!(secret["metadata"]["annotations"]["helm.sh/resource-policy"], "keep");
     }
 }
@@ -306,7 +212,7 @@ fn assert_offers_side_by_side(world: &World) {
 #[test]
 fn refuses_without_persistence() {
     let world = on_bitnami();
-    edit(&world, SET, |set| {
+    edit_object(&world, SET, |set| {
         set["spec"]["volumeClaimTemplates"] = json!([]);
         let volumes = set["spec"]["template"]["spec"]["volumes"].as_array_mut().unwrap();
         volumes.push(json!({"name": "data", "emptyDir": {}}));
@@ -318,7 +224,7 @@ fn refuses_without_persistence() {
 fn refuses_if_kubernetes_would_delete_the_volumes() {
     for event in ["whenScaled", "whenDeleted"] {
         let world = on_bitnami();
-        edit(&world, SET, |set| {
+        edit_object(&world, SET, |set| {
             set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({event: "Delete"});
         });
         assert_offers_side_by_side(&world);
@@ -328,8 +234,8 @@ fn refuses_if_kubernetes_would_delete_the_volumes() {
 #[test]
 fn refuses_while_a_broker_is_down() {
     let world = on_bitnami();
-    edit(&world, "pod.prodmq-1", |pod| pod["status"] = objects::unscheduled());
-    edit(&world, SET, |set| set["status"]["readyReplicas"] = 2.into());
+    edit_object(&world, "pod.prodmq-1", |pod| pod["status"] = objects::unscheduled());
+    edit_object(&world, SET, |set| set["status"]["readyReplicas"] = 2.into());
     assert_offers_side_by_side(&world);
 }
 
@@ -351,7 +257,7 @@ fn no_broker_stops_for_pods_that_would_not_work() {
 
 #[test]
 fn a_withdrawn_image_needs_the_release_name() {
-    let world = with_image("bitnami/rabbitmq");
+    let world = on_bitnami_with_image("bitnami/rabbitmq");
     let refused = world.run(&SWITCH).assert_exit(64);
     assert!(refused.output().contains("bitnami/rabbitmq:4.0.5"), "{refused}");
     assert_no_broker_stopped(&world, &refused);
@@ -363,7 +269,7 @@ fn a_withdrawn_image_needs_the_release_name() {
 #[test]
 fn an_edit_outside_helm_needs_the_release_name() {
     let world = on_bitnami();
-    edit(&world, SET, |set| {
+    edit_object(&world, SET, |set| {
         set["spec"]["template"]["spec"]["nodeSelector"] = json!({"disk": "ssd"});
     });
 
@@ -376,7 +282,7 @@ fn an_edit_outside_helm_needs_the_release_name() {
 fn never_goes_back_from_a_first_broker_that_is_behind() {
     let world = on_bitnami();
     world.run_killed("kill/after", HELM_UPGRADE, &SWITCH);
-    edit(&world, "pod.prodmq-0", |pod| pod["status"] = objects::unscheduled());
+    edit_object(&world, "pod.prodmq-0", |pod| pod["status"] = objects::unscheduled());
 
     let run = world.run(&ABANDON).assert_exit(78);
     run.assert_unchanged();
@@ -396,12 +302,14 @@ fn a_failed_data_check_goes_back() {
 fn going_back_keeps_what_has_changed_in_the_secret() {
     const RECORD: &str = "secret.sh.helm.release.v1.prodmq.v1";
     let world = hiding_messages();
-    world.object(RECORD, &record(1, &text(&world, "previous/manifest"), "superseded"));
+    world.object(RECORD, &helm_record(1, &text(&world, "previous/manifest"), "superseded"));
     let renewed = base64("renewed-by-hand");
-    edit(&world, "secret.prodmq", |secret| secret["data"]["tls.key"] = renewed.clone().into());
+    edit_object(&world, "secret.prodmq", |secret| {
+        secret["data"]["tls.key"] = renewed.clone().into()
+    });
 
     let run = world.run(&[&SWITCH[..], &["-vv"]].concat()).assert_exit(78);
-    let rolled_back_to = ReleaseRecord::read(&object(&world, RECORD)).unwrap();
+    let rolled_back_to = ReleaseRecord::read(&read_object(&world, RECORD)).unwrap();
     assert!(rolled_back_to.manifest().contains(&renewed), "{run}");
     assert!(!run.output().contains(&renewed), "{run}");
 }
@@ -412,7 +320,7 @@ fn a_plugin_that_stored_objects_need_is_required_even_without_a_trial() {
 
     // A trial broker never gets a volume that may hold live data.
     let shared = json!({"name": "shared", "persistentVolumeClaim": {"claimName": "shared"}});
-    let next = manifest("switched")
+    let next = rendered_manifest("switched")
         .replace("      volumes:\n", &format!("      volumes:\n        - {shared}\n"));
     world.object("next", &json!({"manifest": next}));
     let plugins = json!({"rabbitmq_delayed_message_exchange": "objects"});
@@ -433,7 +341,7 @@ fn running_brokers_are_never_replaced_with_an_image_that_is_gone() {
         let run = world.run(&with_release_name(args));
         assert_ne!(run.code, Some(0), "{run}");
         assert_eq!(deployed_chart(&world), Chart::Builtin, "{run}");
-        assert_eq!(object(&world, SET)["spec"]["replicas"], 3, "{run}");
+        assert_eq!(read_object(&world, SET)["spec"]["replicas"], 3, "{run}");
     }
 
     // The loss is only reported once, so a second run mustn't quietly accept it.

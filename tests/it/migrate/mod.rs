@@ -12,125 +12,29 @@ mod without_profile;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::commands::MIGRATE;
+use crate::fixtures::migrations::{
+    MIGRATED_QUEUES, inventory, migration_waiting_for_publishers, ready_to_migrate, with_clients,
+    with_shovels,
+};
 use crate::harness::abbreviations::abbreviate;
-use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
+use crate::harness::objects::{COOKIE, PASSWORD, base64};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::lifecycle::restart::counted;
 
-pub const MOVE: [&str; 7] =
-    ["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--yes"];
 pub const RETIRE: [&str; 4] = ["migrate", "prodmq", "--retire", "--yes"];
-const NEW_PODS: [&str; 3] = ["prodmq-next-0", "prodmq-next-1", "prodmq-next-2"];
-pub const QUEUES: [(&str, &str); 2] = [("orders", "quorum"), ("bills", "classic")];
-
-/// Returns a cluster's inventory. `counts` is the number of ready messages in each queue.
-pub fn inventory(queues: &[(&str, &str)], counts: &[u64]) -> Value {
-    let queues =
-        queues.iter().zip(counts).map(|((name, kind), count)| counted(name, kind, Some(*count)));
-    let queues: Vec<Value> = queues.collect();
-    json!({
-        "version": "4.3.8", "queues": queues, "transientMessages": 0, "clients": [], "plugins": ["rabbitmq_management"],
-        "hasMigrationUser": false, "shovels": [], "otherLinks": 0,
-    })
-}
-
-fn with_shovels(mut inventory: Value) -> Value {
-    inventory["shovels"] = QUEUES
-        .iter()
-        .map(|(name, _)| json!({"vhost": "/", "name": format!("mqctl-migrate-{name}")}))
-        .collect();
-    inventory
-}
 
 /// Returns the inventory of an empty cluster that still has the shovel user.
 pub fn emptied() -> Value {
-    let mut inventory = inventory(&QUEUES, &[0, 0]);
+    let mut inventory = inventory(&MIGRATED_QUEUES, &[0, 0]);
     inventory["hasMigrationUser"] = true.into();
     inventory
 }
 
-pub fn with_clients(mut inventory: Value, count: usize) -> Value {
-    let client = |n| json!({"host": format!("10.1.2.{n}"), "port": 4711, "user": "shop"});
-    inventory["clients"] = (1..=count).map(client).collect();
-    inventory
-}
-
-/// `counts` is the number of consumers for each queue, including its shovel.
-fn with_consumers(mut inventory: Value, counts: [usize; 2]) -> Value {
-    for (position, count) in counts.into_iter().enumerate() {
-        inventory["queues"][position]["counts"]["consumers"] = count.into();
-    }
-    inventory
-}
-
-/// Sets the objects that Helm creates for the new release.
-fn next(world: &World) {
-    std::fs::create_dir(world.path("chart-next")).unwrap();
-    let put = |file: &str, object: &Value| {
-        world.write(&format!("chart-next/{file}"), &object.to_string());
-    };
-    let mut release = objects::release("deployed", "REVISION");
-    release["name"] = "prodmq-next".into();
-    put("release-next", &release);
-    let mut set = objects::stateful_set(3, "DIGEST");
-    set["metadata"]["name"] = "prodmq-next".into();
-    put("statefulset.prodmq-next", &set);
-    for service in ["prodmq-next", "prodmq-next-headless"] {
-        put(&format!("service.{service}"), &objects::named("Service", service));
-    }
-    for pod in NEW_PODS {
-        put(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(true)));
-        put(&format!("answer.{pod}"), &objects::broker_status(pod));
-        put(&format!("persistentvolumeclaim.data-{pod}"), &objects::claim(&format!("data-{pod}")));
-    }
-}
-
-/// An external chart with 10,000 messages in two queues. All commands take effect immediately.
-pub fn leaving() -> World {
-    let world = World::installed();
-    speak(&world, "bitnami", "");
-    world.object("release", &release("16.0.16"));
-    to_be_left(&world);
-    world
-}
-
-/// Prepares an existing release in the same way.
-pub fn to_be_left(world: &World) {
-    next(world);
-    let definition =
-        |(name, kind): &(&str, &str)| json!({"name": name, "vhost": "/", "type": kind});
-    let queues: Vec<Value> = QUEUES.iter().map(definition).collect();
-    world.object(
-        "definitions.json",
-        &json!({"users": [{"name": "user"}, {"name": "shop"}], "queues": queues}),
-    );
-    world.object("inventory.prodmq", &inventory(&QUEUES, &[6000, 4000]));
-    world.object("inventory.prodmq-next", &inventory(&[], &[]));
-    world.object("prodmq-next.imported", &inventory(&QUEUES, &[0, 0]));
-    world.object("prodmq.moved", &inventory(&QUEUES, &[0, 0]));
-    world.object("prodmq-next.moved", &with_shovels(inventory(&QUEUES, &[6000, 4000])));
-    world.object("prodmq-next.free", &inventory(&QUEUES, &[6000, 4000]));
-}
-
-/// The migration has begun and the consumers have moved, but publishers still use the old cluster.
-pub fn with_a_client() -> World {
-    let world = leaving();
-    world.object("inventory.prodmq", &with_clients(inventory(&QUEUES, &[6000, 4000]), 7));
-    world.run(&MOVE).assert_exit(75);
-
-    let filled = with_shovels(inventory(&QUEUES, &[6000, 4000]));
-    world.object("inventory.prodmq-next", &with_consumers(inventory(&QUEUES, &[0, 0]), [1, 1]));
-    world.object("prodmq-next.moved", &with_consumers(filled, [1, 1]));
-    world.object("prodmq.moved", &with_clients(inventory(&QUEUES, &[0, 0]), 7));
-    world
-}
-
 /// The migration is complete.
 pub fn moved() -> World {
-    let world = leaving();
-    world.run(&MOVE).assert_exit(0);
+    let world = ready_to_migrate();
+    world.run(&MIGRATE).assert_exit(0);
     world
 }
 
@@ -159,7 +63,7 @@ fn said(run: &Transcript) -> String {
 
 #[test]
 fn plan_explains_the_reason_and_the_message_transfer() {
-    let world = leaving();
+    let world = ready_to_migrate();
     let run = world
         .run(&["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--dry-run"])
         .assert_exit(0);
@@ -191,8 +95,8 @@ fn plan_explains_the_reason_and_the_message_transfer() {
 
 #[test]
 fn moves_and_counts_all_messages() {
-    let world = leaving();
-    let run = world.run(&MOVE).assert_exit(0);
+    let world = ready_to_migrate();
+    let run = world.run(&MIGRATE).assert_exit(0);
     without_secrets(&run);
     assert_snapshot!(said(&run), @"
     $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes   [exit 0]
@@ -277,7 +181,7 @@ fn moves_and_counts_all_messages() {
     let secrets =
         std::fs::read_to_string(world.path("work/profiles/prodmq-next.secrets.yaml")).unwrap();
     assert!(secrets.contains(COOKIE) && secrets.contains(PASSWORD), "the same secrets as before");
-    let again = world.run(&MOVE).assert_exit(0);
+    let again = world.run(&MIGRATE).assert_exit(0);
     again.assert_unchanged();
     assert_snapshot!(said(&again), @"
     $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes   [exit 0]
@@ -317,7 +221,8 @@ fn new_profile_keeps_the_settings_of_the_old_one() {
 
 #[test]
 fn report_covers_both_clusters() {
-    let report = leaving().run(&[&MOVE[..], &["-o", "json"]].concat()).assert_exit(0).json();
+    let report =
+        ready_to_migrate().run(&[&MIGRATE[..], &["-o", "json"]].concat()).assert_exit(0).json();
     let side = |queues: u64, messages: u64| json!({"queues": queues, "messages": messages});
     assert_eq!(report["moved"]["before"], json!({"old": side(2, 10_000), "new": side(0, 0)}));
     assert_eq!(report["moved"]["after"], json!({"old": side(2, 0), "new": side(2, 10_000)}));
@@ -325,9 +230,9 @@ fn report_covers_both_clusters() {
 
 #[test]
 fn reports_queues_missing_in_the_new_cluster() {
-    let world = leaving();
-    world.object("prodmq-next.moved", &with_shovels(inventory(&QUEUES[..1], &[6000])));
-    let run = world.run(&MOVE).assert_exit(3);
+    let world = ready_to_migrate();
+    world.object("prodmq-next.moved", &with_shovels(inventory(&MIGRATED_QUEUES[..1], &[6000])));
+    let run = world.run(&MIGRATE).assert_exit(3);
     assert_snapshot!(abbreviate(&run.stderr), @"
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
@@ -369,21 +274,21 @@ fn reports_queues_missing_in_the_new_cluster() {
     warning: the new cluster is missing 1 queue: / bills
     warning: counted 10,000 messages before, but 6,000 now
     ");
-    let world = leaving();
-    world.object("prodmq-next.moved", &with_shovels(inventory(&QUEUES, &[6000, 3999])));
-    let run = world.run(&MOVE).assert_exit(3);
+    let world = ready_to_migrate();
+    world.object("prodmq-next.moved", &with_shovels(inventory(&MIGRATED_QUEUES, &[6000, 3999])));
+    let run = world.run(&MIGRATE).assert_exit(3);
     assert!(run.stderr.contains("warning: counted 10,000 messages before, but 9,999 now"), "{run}");
-    let served = leaving();
+    let served = ready_to_migrate();
     served.object(
         "prodmq-next.moved",
-        &with_clients(with_shovels(inventory(&QUEUES, &[6000, 3999])), 1),
+        &with_clients(with_shovels(inventory(&MIGRATED_QUEUES, &[6000, 3999])), 1),
     );
-    served.run(&MOVE).assert_exit(0);
+    served.run(&MIGRATE).assert_exit(0);
 }
 
 #[test]
 fn warns_about_streams_and_transient_messages() {
-    let world = leaving();
+    let world = ready_to_migrate();
     let mut old = inventory(&[("orders", "quorum"), ("audit", "stream")], &[3, 0]);
     (old["transientMessages"], old["otherLinks"]) = (json!(12), json!(1));
     world.object("inventory.prodmq", &old);
@@ -400,8 +305,8 @@ fn warns_about_streams_and_transient_messages() {
 
 #[test]
 fn keeps_the_shovels_while_clients_are_connected() {
-    let world = with_a_client();
-    let run = world.run(&MOVE).assert_exit(75);
+    let world = migration_waiting_for_publishers();
+    let run = world.run(&MIGRATE).assert_exit(75);
     assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
     assert_snapshot!(abbreviate(&run.stderr), @"
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
@@ -441,8 +346,8 @@ fn keeps_the_shovels_while_clients_are_connected() {
     see: mqctl explain MIGRATION
     ");
     // The clients have switched to the new cluster.
-    world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 0]));
-    let run = world.run(&MOVE).assert_exit(0);
+    world.object("inventory.prodmq", &inventory(&MIGRATED_QUEUES, &[0, 0]));
+    let run = world.run(&MIGRATE).assert_exit(0);
     assert_eq!(run.stdout.matches("All messages from prodmq are now in").count(), 1, "{run}");
     assert!(
         !run.calls.iter().any(|call| call.fits("*create_shovels")),
@@ -452,9 +357,9 @@ fn keeps_the_shovels_while_clients_are_connected() {
 
 #[test]
 fn stops_waiting_for_messages_at_the_timeout() {
-    let world = leaving();
-    world.object("prodmq.moved", &inventory(&QUEUES, &[0, 17]));
-    let run = world.run(&[&MOVE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
+    let world = ready_to_migrate();
+    world.object("prodmq.moved", &inventory(&MIGRATED_QUEUES, &[0, 17]));
+    let run = world.run(&[&MIGRATE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     assert_snapshot!(run.stderr, @"
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 

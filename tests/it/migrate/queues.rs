@@ -3,12 +3,15 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{MOVE, QUEUES, inventory, leaving, moved, warnings};
+use super::{moved, warnings};
+use crate::fixtures::assertions::imported_definitions;
+use crate::fixtures::commands::MIGRATE;
+use crate::fixtures::migrations::{MIGRATED_QUEUES, inventory, ready_to_migrate};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
 fn with_classic_queues() -> World {
-    let world = leaving();
+    let world = ready_to_migrate();
     let queue = |name, arguments| json!({"name": name, "vhost": "/", "type": "classic", "arguments": arguments});
     let policy =
         |name, to, keys| json!({"name": name, "vhost": "/", "apply-to": to, "definition": keys});
@@ -33,11 +36,11 @@ fn with_classic_queues() -> World {
 }
 
 fn migrate(world: &World, flags: &[&str]) -> Transcript {
-    world.run(&[&MOVE[..], flags].concat())
+    world.run(&[&MIGRATE[..], flags].concat())
 }
 
 fn imported(run: &Transcript) -> Value {
-    serde_json::from_str(&crate::definitions::imported(run)[0]).unwrap()
+    serde_json::from_str(&imported_definitions(run)[0]).unwrap()
 }
 
 #[test]
@@ -121,7 +124,7 @@ fn resumes_a_conversion_without_the_flag() {
 #[test]
 fn rejects_queue_types_that_the_new_release_cannot_have() {
     let (old, moved) = (with_classic_queues(), moved());
-    let mut inventory = inventory(&QUEUES, &[1, 1]);
+    let mut inventory = inventory(&MIGRATED_QUEUES, &[1, 1]);
     inventory["version"] = "3.10.8".into();
     old.object("inventory.prodmq", &inventory);
     let runs = [

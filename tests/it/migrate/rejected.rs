@@ -3,9 +3,13 @@
 use insta::assert_snapshot;
 use serde_json::Value;
 
+use crate::fixtures::commands::MIGRATE;
+use crate::fixtures::migrations::{
+    MIGRATED_QUEUES, inventory, migration_waiting_for_publishers, ready_to_migrate,
+};
 use crate::harness::objects;
 use crate::harness::world::World;
-use crate::migrate::{MOVE, QUEUES, RETIRE, emptied, inventory, leaving, moved, with_a_client};
+use crate::migrate::{RETIRE, emptied, moved};
 
 #[test]
 fn rejects_retiring_without_a_completed_migration() {
@@ -14,14 +18,14 @@ fn rejects_retiring_without_a_completed_migration() {
         run.assert_unchanged();
         run.output()
     };
-    assert_snapshot!(refused(&leaving()), @"
+    assert_snapshot!(refused(&ready_to_migrate()), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
     error: cannot retire `prodmq` because it has not been migrated; nothing was changed
     hint: mqctl migrate prodmq --chart builtin --as prodmq-next
           # migrate it first
     ");
     let world = moved();
-    world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 3]));
+    world.object("inventory.prodmq", &inventory(&MIGRATED_QUEUES, &[0, 3]));
     assert_snapshot!(refused(&world), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
     error: cannot retire `prodmq`: 3 messages left in `prodmq`: / bills; nothing was changed
@@ -30,16 +34,16 @@ fn rejects_retiring_without_a_completed_migration() {
     hint: point its clients to amqp://user@prodmq-next.rabbitmq.svc:5672
     see: mqctl explain MIGRATION
     ");
-    world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 0]));
-    world.object("inventory.prodmq-next", &inventory(&QUEUES[..1], &[6000]));
+    world.object("inventory.prodmq", &inventory(&MIGRATED_QUEUES, &[0, 0]));
+    world.object("inventory.prodmq-next", &inventory(&MIGRATED_QUEUES[..1], &[6000]));
     assert!(refused(&world).contains("`prodmq-next` is missing 1 queue from `prodmq`: / bills"));
 }
 
 #[test]
 fn refuses_to_delete_a_cluster_with_remaining_messages() {
-    let world = with_a_client();
-    world.run(&MOVE).assert_exit(75);
-    world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 3]));
+    let world = migration_waiting_for_publishers();
+    world.run(&MIGRATE).assert_exit(75);
+    world.object("inventory.prodmq", &inventory(&MIGRATED_QUEUES, &[0, 3]));
     let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(78);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
@@ -54,7 +58,7 @@ fn refuses_to_delete_a_cluster_with_remaining_messages() {
     world.object("inventory.prodmq", &emptied());
     let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(78);
     assert!(run.stderr.contains("and its shovels still exist; nothing was changed"), "{run}");
-    world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 0]));
+    world.object("inventory.prodmq", &inventory(&MIGRATED_QUEUES, &[0, 0]));
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 }
 
@@ -62,8 +66,8 @@ fn refuses_to_delete_a_cluster_with_remaining_messages() {
 #[test]
 fn needs_consent_to_delete_uncounted_messages() {
     let stopped = || {
-        let world = with_a_client();
-        world.run(&MOVE).assert_exit(75);
+        let world = migration_waiting_for_publishers();
+        world.run(&MIGRATE).assert_exit(75);
         objects::PODS.iter().for_each(|pod| {
             world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
         });
@@ -101,7 +105,7 @@ fn needs_consent_to_delete_uncounted_messages() {
 
 #[test]
 fn rejects_impossible_migrations() {
-    let world = leaving();
+    let world = ready_to_migrate();
     let refused = |code: i32, args: &[&str]| {
         let run = world.run(&[&["migrate", "prodmq"], args, &["--yes"]].concat()).assert_exit(code);
         run.assert_unchanged();
@@ -145,25 +149,25 @@ fn rejects_impossible_migrations() {
 #[test]
 fn rejects_a_migration_if_messages_cannot_be_counted() {
     let refused = |code: i32, old: &Value| {
-        let world = leaving();
+        let world = ready_to_migrate();
         world.object("inventory.prodmq", old);
-        let run = world.run(&MOVE).assert_exit(code);
+        let run = world.run(&MIGRATE).assert_exit(code);
         run.assert_unchanged();
         run.stderr
     };
-    let mut silent = inventory(&QUEUES, &[1, 2]);
+    let mut silent = inventory(&MIGRATED_QUEUES, &[1, 2]);
     silent["queues"][0]["counts"] = Value::Null;
     assert_snapshot!(refused(75, &silent), @"
     error: could not get a message count for 1 queue in `prodmq`: / orders; nothing was changed
     hint: mqctl doctor prodmq
     ");
-    let mut unknown = inventory(&QUEUES, &[1, 2]);
+    let mut unknown = inventory(&MIGRATED_QUEUES, &[1, 2]);
     unknown["clients"] = Value::Null;
     assert!(refused(75, &unknown).contains("did not report its clients; nothing was changed"));
-    let world = leaving();
+    let world = ready_to_migrate();
     objects::PODS.iter().for_each(|pod| {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
     });
-    let run = world.run(&MOVE).assert_exit(78);
+    let run = world.run(&MIGRATE).assert_exit(78);
     assert!(run.stderr.contains("`prodmq`, because none of its brokers is ready"), "{run}");
 }

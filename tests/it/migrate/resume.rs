@@ -3,34 +3,40 @@
 use insta::assert_snapshot;
 use serde_json::Value;
 
-use crate::harness::world::World;
-use crate::migrate::{
-    MOVE, QUEUES, RETIRE, emptied, inventory, leaving, moved, with_a_client, with_clients,
-    without_secrets,
+use crate::fixtures::cluster::edit_object;
+use crate::fixtures::commands::MIGRATE;
+use crate::fixtures::migrations::{
+    MIGRATED_QUEUES, inventory, migration_waiting_for_publishers, ready_to_migrate, with_clients,
 };
+use crate::harness::world::World;
+use crate::migrate::{RETIRE, emptied, moved, without_secrets};
 
 #[test]
 fn next_run_completes_a_killed_migration() {
-    World::after_each_kill(leaving, &MOVE, |world| {
-        without_secrets(&world.run(&MOVE).assert_exit(0));
-        world.run(&MOVE).assert_exit(0).assert_unchanged();
+    World::after_each_kill(ready_to_migrate, &MIGRATE, |world| {
+        without_secrets(&world.run(&MIGRATE).assert_exit(0));
+        world.run(&MIGRATE).assert_exit(0).assert_unchanged();
 
         let now = std::fs::read_to_string(world.path("cluster/inventory.prodmq-next")).unwrap();
-        assert_eq!(serde_json::from_str::<Value>(&now).unwrap(), inventory(&QUEUES, &[6000, 4000]));
+        assert_eq!(
+            serde_json::from_str::<Value>(&now).unwrap(),
+            inventory(&MIGRATED_QUEUES, &[6000, 4000])
+        );
     });
 }
 
 #[test]
 fn creates_the_shovel_for_a_queue_of_the_same_name_in_another_virtual_host() {
-    let world = leaving();
-    world.run_killed("kill/after", "kubectl * exec *create_shovels", &MOVE);
+    let world = ready_to_migrate();
+    world.run_killed("kill/after", "kubectl * exec *create_shovels", &MIGRATE);
 
-    let mut old = inventory(&[QUEUES[0], QUEUES[1], QUEUES[0]], &[0, 0, 5]);
+    let mut old =
+        inventory(&[MIGRATED_QUEUES[0], MIGRATED_QUEUES[1], MIGRATED_QUEUES[0]], &[0, 0, 5]);
     old["queues"][2]["vhost"] = "shop".into();
     old["hasMigrationUser"] = true.into();
     world.object("inventory.prodmq", &old);
 
-    let run = world.run(&MOVE);
+    let run = world.run(&MIGRATE);
     let creation = run
         .calls
         .iter()
@@ -41,9 +47,9 @@ fn creates_the_shovel_for_a_queue_of_the_same_name_in_another_virtual_host() {
 
 #[test]
 fn holds_both_leases_after_a_kill() {
-    let world = leaving();
+    let world = ready_to_migrate();
     world.write("kill/after", "kubectl * exec *create_shovels\n");
-    world.run_with_children(&MOVE);
+    world.run_with_children(&MIGRATE);
     let left = world.files_below("cluster");
     for release in ["prodmq", "prodmq-next"] {
         let lease = left.get(&format!("cluster/lease.{release}-mqctl"));
@@ -52,7 +58,7 @@ fn holds_both_leases_after_a_kill() {
             "{release}"
         );
     }
-    world.run(&MOVE).assert_exit(0);
+    world.run(&MIGRATE).assert_exit(0);
     assert!(
         !world.files_below("cluster").keys().any(|file| file.contains("lease.")),
         "both are given back"
@@ -61,9 +67,9 @@ fn holds_both_leases_after_a_kill() {
 
 #[test]
 fn releases_the_old_lease_if_the_new_one_is_held() {
-    let world = leaving();
+    let world = ready_to_migrate();
     world.respond("kubectl * create * <*prodmq-next-mqctl*", 1, "", "Error from server (AlreadyExists): error when creating \"STDIN\": leases.coordination.k8s.io \"prodmq-next-mqctl\" already exists");
-    let run = world.run(&MOVE).assert_exit(75);
+    let run = world.run(&MIGRATE).assert_exit(75);
     assert!(run.stderr.contains("another mqctl process just changed `prodmq-next`"), "{run}");
     assert!(!world.files_below("cluster").contains_key("cluster/lease.prodmq-mqctl"), "{run}");
 }
@@ -71,8 +77,8 @@ fn releases_the_old_lease_if_the_new_one_is_held() {
 /// The old StatefulSet points to the new profile, which specifies the chart.
 #[test]
 fn continues_without_the_chart_argument() {
-    let world = with_a_client();
-    world.run(&MOVE).assert_exit(75);
+    let world = migration_waiting_for_publishers();
+    world.run(&MIGRATE).assert_exit(75);
     world.object("inventory.prodmq", &emptied());
     let run = world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.stdout.contains("All messages from prodmq are now in prodmq-next"), "{run}");
@@ -82,9 +88,9 @@ fn continues_without_the_chart_argument() {
 /// The existing shovels stay and can log in again.
 #[test]
 fn recreates_a_deleted_shovel_user() {
-    let world = with_a_client();
-    world.run(&MOVE).assert_exit(75);
-    world.object("inventory.prodmq", &with_clients(inventory(&QUEUES, &[0, 0]), 1));
+    let world = migration_waiting_for_publishers();
+    world.run(&MIGRATE).assert_exit(75);
+    world.object("inventory.prodmq", &with_clients(inventory(&MIGRATED_QUEUES, &[0, 0]), 1));
     let run = world.run(&["migrate", "prodmq", "--yes"]).assert_exit(75);
     assert!(run.stderr.contains("Created the shovel user"), "{run}");
     assert!(!run.calls.iter().any(|call| call.fits("*create_shovels")), "{run}");
@@ -97,8 +103,8 @@ fn recreates_a_deleted_shovel_user() {
 
 #[test]
 fn retire_deletes_remaining_shovels() {
-    let world = with_a_client();
-    world.run(&MOVE).assert_exit(75);
+    let world = migration_waiting_for_publishers();
+    world.run(&MIGRATE).assert_exit(75);
     world.object("inventory.prodmq", &emptied());
     let run = world.run(&RETIRE).assert_exit(0);
     let of = |word: &str| {
@@ -154,7 +160,7 @@ fn retires_the_old_cluster_when_it_is_empty() {
 #[test]
 fn a_retirement_ends_the_scheduled_backups() {
     let world = moved();
-    crate::discovery::change(&world, "secret.prodmq-mqctl-credentials", |secret| {
+    edit_object(&world, "secret.prodmq-mqctl-credentials", |secret| {
         secret["metadata"]["annotations"]["mqctl/backup-schedule"] = "digest".into();
     });
 
@@ -186,7 +192,7 @@ fn resumes_a_killed_retirement() {
 
 #[test]
 fn json_plan_contains_reason_and_impact() {
-    let plan = leaving()
+    let plan = ready_to_migrate()
         .run(&[
             "migrate",
             "prodmq",

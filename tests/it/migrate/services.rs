@@ -3,21 +3,20 @@
 use serde_json::{Value, json};
 
 use super::{RETIRE, moved};
-use crate::charts::external::release;
-use crate::discovery::change;
+use crate::fixtures::charts::{external_release, helm_record};
+use crate::fixtures::cluster::edit_object;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::upgrade::helm_records::record;
 
 const MANIFEST: &str = "kind: Service\nmetadata: {name: prodmq}\nspec: {selector: {role: bus}}\n";
 
 fn with_service() -> World {
     let world = moved();
-    let mut listed = release("16.0.16");
+    let mut listed = external_release("16.0.16");
     listed["revision"] = "4".into();
     world.object("release", &listed);
-    world.object("secret.sh.helm.release.v1.prodmq.v4", &record(4, MANIFEST, "deployed"));
+    world.object("secret.sh.helm.release.v1.prodmq.v4", &helm_record(4, MANIFEST, "deployed"));
     world.write("cluster/manifest", MANIFEST);
 
     let mut service = objects::service(&json!([
@@ -32,7 +31,7 @@ fn with_service() -> World {
     world.object("service.prodmq", &service);
 
     let port = |name: &str, number: u16| json!({"name": name, "containerPort": number});
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
         let containers = &mut set["spec"]["template"]["spec"]["containers"];
         let mounts =
@@ -40,7 +39,7 @@ fn with_service() -> World {
         *containers =
             json!([{"name": "rabbitmq", "ports": [port("stats", 15672)], "volumeMounts": mounts}]);
     });
-    change(&world, "pod.prodmq-next-0", |pod| {
+    edit_object(&world, "pod.prodmq-next-0", |pod| {
         pod["spec"]["containers"][0]["ports"] =
             json!([port("amqp", 5672), port("management", 15672), port("epmd", 4369)]);
     });
@@ -82,7 +81,7 @@ fn retire_points_the_service_to_the_new_brokers() {
 fn keeps_a_service_that_the_user_pointed_to_the_new_brokers() {
     for command in [&RETIRE[..], &["delete", "prodmq", "--yes"]] {
         let world = with_service();
-        change(&world, "service.prodmq", |service| {
+        edit_object(&world, "service.prodmq", |service| {
             service["spec"]["selector"] = json!({"app.kubernetes.io/instance": "prodmq-next"});
         });
 

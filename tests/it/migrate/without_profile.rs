@@ -3,9 +3,11 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
-use super::{MOVE, RETIRE, said, to_be_left, without_secrets};
-use crate::discovery::gitops::with_flux;
-use crate::discovery::{change, without_mqctl};
+use super::{RETIRE, said, without_secrets};
+use crate::fixtures::cluster::edit_object;
+use crate::fixtures::commands::MIGRATE;
+use crate::fixtures::migrations::prepare_migration;
+use crate::fixtures::releases::{with_flux, without_mqctl};
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::world::World;
 
@@ -13,13 +15,13 @@ fn written_by_hand() -> World {
     let world = without_mqctl(World::installed());
     world.program("helm");
     world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, PASSWORD));
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
         let broker = &mut set["spec"]["template"]["spec"]["containers"][1];
         broker["image"] = json!("rabbitmq:4");
         broker["resources"] = json!({"limits": {"memory": "3Gi"}});
     });
-    to_be_left(&world);
+    prepare_migration(&world);
     world
 }
 
@@ -58,7 +60,7 @@ fn takes_the_settings_and_the_password_from_the_cluster() {
     Use -v to see all 14 steps.
     ");
 
-    without_secrets(&world.run(&MOVE).assert_exit(0));
+    without_secrets(&world.run(&MIGRATE).assert_exit(0));
     let secrets = read(&world, "prodmq-next.secrets.yaml");
     assert!(secrets.contains(COOKIE) && secrets.contains(PASSWORD));
     world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
@@ -67,7 +69,7 @@ fn takes_the_settings_and_the_password_from_the_cluster() {
 #[test]
 fn says_that_a_profile_allows_bitnami_to_switch_in_place() {
     let world = written_by_hand();
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["metadata"]["annotations"]["meta.helm.sh/release-name"] = json!("prodmq");
         set["metadata"]["labels"]["helm.sh/chart"] = json!("rabbitmq-16.0.16");
         set["spec"]["template"]["spec"]["containers"][1]["volumeMounts"] =
@@ -81,11 +83,11 @@ fn says_that_a_profile_allows_bitnami_to_switch_in_place() {
 #[test]
 fn stops_a_wrapper_release_and_uninstalls_nothing() {
     let world = written_by_hand();
-    change(&world, "statefulset.prodmq", |set| {
+    edit_object(&world, "statefulset.prodmq", |set| {
         set["metadata"]["annotations"]["meta.helm.sh/release-name"] = json!("prodmq");
     });
     world.run(&RETIRE).assert_exit(78).assert_unchanged();
-    world.run(&MOVE).assert_exit(0);
+    world.run(&MIGRATE).assert_exit(0);
 
     world.run_killed("kill/after", "kubectl * --replicas 1", &RETIRE);
     let status = world.run(&["status", "prodmq"]).output();
@@ -99,7 +101,7 @@ fn stops_a_wrapper_release_and_uninstalls_nothing() {
 #[test]
 fn a_retirement_says_how_to_resume_flux() {
     let world = with_flux(written_by_hand(), &json!({}), &json!({}));
-    world.run(&MOVE).assert_exit(0);
+    world.run(&MIGRATE).assert_exit(0);
 
     let run = world.run(&RETIRE).assert_exit(0);
     let last = run.stdout.lines().last().unwrap();
@@ -111,16 +113,16 @@ fn a_retirement_says_how_to_resume_flux() {
 fn keeps_guest_only_if_applications_can_log_in_with_it() {
     for open_users in [vec!["guest"], vec![]] {
         let world = written_by_hand();
-        change(&world, "statefulset.prodmq", |set| {
+        edit_object(&world, "statefulset.prodmq", |set| {
             set["spec"]["template"]["spec"]["containers"][1]["env"] = json!([]);
         });
-        change(&world, "definitions.json", |definitions| {
+        edit_object(&world, "definitions.json", |definitions| {
             definitions["users"] = json!([{"name": "guest", "password": "guest"}]);
         });
         world.object("runs-with", &json!({"erlang-cookie": base64(COOKIE)}));
         world.object("open-users", &json!(open_users));
 
-        let run = world.run(&MOVE).assert_exit(0);
+        let run = world.run(&MIGRATE).assert_exit(0);
         let import = run.calls.iter().find(|call| call.fits("*definitions:import")).unwrap();
         assert_eq!(import.input().to_string().contains("guest"), !open_users.is_empty());
         assert!(read(&world, "prodmq-next.yaml").contains("username: mqctl-admin"));
@@ -134,7 +136,7 @@ fn refuses_to_replace_the_password_of_an_application() {
     let fields = "plugins: [rabbitmq_shovel]\ncredentials: {username: shop}";
     world.profile("prodmq-next", &format!("format: 1\nnamespace: rabbitmq\n{fields}\n"));
 
-    let run = world.run(&MOVE).assert_exit(78);
+    let run = world.run(&MIGRATE).assert_exit(78);
     assert!(
         run.stderr.contains("user `shop` from `prodmq` would get a different password"),
         "{run}"
@@ -144,10 +146,10 @@ fn refuses_to_replace_the_password_of_an_application() {
 #[test]
 fn refuses_if_the_old_service_would_select_the_new_pods() {
     let world = written_by_hand();
-    change(&world, "service.prodmq", |service| {
+    edit_object(&world, "service.prodmq", |service| {
         service["spec"]["selector"] = json!({"app.kubernetes.io/name": "rabbitmq"});
     });
-    assert_snapshot!(world.run(&MOVE).assert_exit(78).stderr, @"
+    assert_snapshot!(world.run(&MIGRATE).assert_exit(78).stderr, @"
     error: Service `prodmq` would also send clients to the pods of `prodmq-next`; nothing was changed
     hint: kubectl --context test --namespace rabbitmq set selector service prodmq role=bus
     ");
@@ -156,8 +158,8 @@ fn refuses_if_the_old_service_would_select_the_new_pods() {
 #[test]
 fn converts_queues_within_the_builtin_chart() {
     let world = World::installed();
-    to_be_left(&world);
-    assert_snapshot!(world.run(&MOVE[..4]).assert_exit(64).stderr, @"
+    prepare_migration(&world);
+    assert_snapshot!(world.run(&MIGRATE[..4]).assert_exit(64).stderr, @"
     error: `prodmq` already uses this chart: builtin 1.1.0; nothing was changed
     hint: to change its settings, edit the profile and run:
           mqctl upgrade prodmq
@@ -166,7 +168,7 @@ fn converts_queues_within_the_builtin_chart() {
     ");
 
     let options = ["--as", "prodmq-next", "--queues", "quorum", "--dry-run"];
-    let plan = world.run(&[&MOVE[..4], &options].concat()).assert_exit(0);
+    let plan = world.run(&[&MIGRATE[..4], &options].concat()).assert_exit(0);
     assert!(plan.stdout.contains("1 queue will be converted from classic to quorum"), "{plan}");
-    world.run(&MOVE).assert_exit(0);
+    world.run(&MIGRATE).assert_exit(0);
 }

@@ -3,8 +3,9 @@
 use mqctl::profile::Image;
 use serde_json::{Value, json};
 
-use super::drift::{installed, told, with_set};
-use crate::expose::{broker, on_this_machine, with_profile};
+use super::drift::{told, with_set};
+use crate::fixtures::network::{listen_on_node_port, with_expose, with_pods_on_localhost};
+use crate::fixtures::releases::without_drift;
 use crate::harness::world::World;
 
 fn with_image(image: &str, manager: &str) -> World {
@@ -20,7 +21,7 @@ fn with_image(image: &str, manager: &str) -> World {
 fn a_mirrored_and_pinned_image_is_not_drift() {
     let world = with_image(&format!("mirror.example/mq:{}@sha256:ab", Image::TAG), "helm");
 
-    assert_eq!(told(&world), told(&installed()));
+    assert_eq!(told(&world), told(&without_drift()));
     world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(0);
     world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
 }
@@ -43,13 +44,13 @@ fn an_assigned_storage_class_is_not_drift() {
         set["metadata"]["managedFields"] = json!([{"manager": "helm", "fieldsV1": fields}]);
     });
 
-    assert_eq!(told(&world), told(&installed()));
+    assert_eq!(told(&world), told(&without_drift()));
 }
 
 #[test]
 fn a_port_added_to_the_external_service_is_drift_only_if_someone_manages_it() {
-    let world = with_profile(on_this_machine(), "{type: NodePort}");
-    broker(&world);
+    let world = with_expose(with_pods_on_localhost(), "{type: NodePort}");
+    listen_on_node_port(&world);
     world.run(&["expose", "prodmq", "--yes"]).assert_exit(0);
 
     let stored = std::fs::read(world.path("cluster/service.prodmq-external")).unwrap();

@@ -6,56 +6,20 @@ use std::fmt::Write as _;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::{release, speak};
-use crate::expose::with_profile;
+use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::network::with_expose;
+use crate::fixtures::releases::{stateful_set_without_drift, with_broker_status, without_drift};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
-/// Returns the StatefulSet with all compared fields, as the API server returns it.
-fn set(world: &World) -> Value {
-    let mut set = objects::stateful_set(3, &world.digest());
-    set["spec"]["podManagementPolicy"] = json!("Parallel");
-    let image = format!("rabbitmq:{}", mqctl::profile::Image::TAG);
-    set["spec"]["template"] =
-        json!({"spec": {"containers": [{"name": "rabbitmq", "image": image}]}});
-    let requests = json!({"resources": {"requests": {"storage": "8Gi"}}});
-    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}, "spec": requests}]);
-    set
-}
-
-pub fn installed() -> World {
-    let world = World::installed();
-    world.object("statefulset.prodmq", &set(&world));
-    let published = json!({"clusterIP": "None", "publishNotReadyAddresses": true});
-    let headless =
-        json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": published});
-    world.object("service.prodmq-headless", &headless);
-    world
-}
-
 /// The StatefulSet was changed manually.
 pub fn with_set(change: impl Fn(&mut Value)) -> World {
-    let world = installed();
-    let mut set = set(&world);
+    let world = without_drift();
+    let mut set = stateful_set_without_drift(&world);
     change(&mut set);
     world.object("statefulset.prodmq", &set);
     world
-}
-
-/// Adds this to each broker's response.
-pub fn with_answers(says: &Value) -> World {
-    let world = installed();
-    answers(&world, says);
-    world
-}
-
-pub fn answers(world: &World, says: &Value) {
-    for pod in PODS {
-        let mut answer = objects::broker_status(pod);
-        answer.as_object_mut().unwrap().extend(says.as_object().unwrap().clone());
-        world.object(&format!("answer.{pod}"), &answer);
-    }
 }
 
 /// Returns the lines that report differences.
@@ -104,14 +68,14 @@ fn refusal(run: &Transcript) -> Vec<String> {
 
 #[test]
 fn reports_no_difference_for_a_matching_release() {
-    assert_snapshot!(told(&installed()), @"
+    assert_snapshot!(told(&without_drift()), @"
     status [exit 0]
     json: 
     plan [exit 0]
     json:
     ");
     let users = json!([{"name": "user", "tags": ["administrator"]}]);
-    assert_snapshot!(told(&with_answers(&json!({"users": users, "flagsOff": []}))), @"
+    assert_snapshot!(told(&with_broker_status(&json!({"users": users, "flagsOff": []}))), @"
     status [exit 0]
     json: 
     plan [exit 0]
@@ -122,14 +86,14 @@ fn reports_no_difference_for_a_matching_release() {
 #[test]
 fn plan_asks_the_brokers_even_without_changes() {
     for verb in ["plan", "install", "upgrade"] {
-        let run = installed().run(&[verb, "prodmq"]).assert_exit(0);
+        let run = without_drift().run(&[verb, "prodmq"]).assert_exit(0);
         assert_eq!(run.asked_pods(), PODS, "{run}");
     }
 }
 
 #[test]
 fn reports_changed_values_of_the_last_revision() {
-    let world = installed();
+    let world = without_drift();
     world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
     let told = told(&world).replace(&world.digest(), "WISHED");
     world.profile("prodmq", PROFILE);
@@ -144,7 +108,7 @@ fn reports_changed_values_of_the_last_revision() {
 
 #[test]
 fn reports_a_profile_field_instead_of_its_chart_value() {
-    let world = installed();
+    let world = without_drift();
     world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.3.9-management}}\n"));
     assert_snapshot!(told(&world), @"
     status [exit 0]
@@ -212,7 +176,7 @@ fn reports_another_number_of_brokers() {
 
 #[test]
 fn reports_another_volume_size_or_class() {
-    let world = installed();
+    let world = without_drift();
     let mut claim = objects::claim("data-prodmq-1");
     claim["spec"]["resources"]["requests"]["storage"] = json!("16Gi");
     world.object("persistentvolumeclaim.data-prodmq-1", &claim);
@@ -227,11 +191,11 @@ fn reports_another_volume_size_or_class() {
     Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: objects storage: 8Gi / 16Gi
     ");
-    let world = installed();
+    let world = without_drift();
     let wish =
         |class: &str| world.profile("prodmq", &format!("{PROFILE}storage: {{class: {class}}}\n"));
     wish("standard");
-    let mut live = set(&world);
+    let mut live = stateful_set_without_drift(&world);
     live["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"] = json!("standard");
     world.object("statefulset.prodmq", &live);
     wish("fast");
@@ -266,7 +230,7 @@ fn recommends_parallel_pod_management() {
 
 #[test]
 fn reports_names_published_only_for_ready_pods() {
-    let world = installed();
+    let world = without_drift();
     let hidden = json!({"clusterIP": "None", "publishNotReadyAddresses": false});
     let headless =
         json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": hidden});
@@ -282,7 +246,7 @@ fn reports_names_published_only_for_ready_pods() {
 
 #[test]
 fn recreates_a_missing_service() {
-    let world = installed();
+    let world = without_drift();
     world.remove("cluster/service.prodmq");
     assert_snapshot!(told(&world), @"
     status [exit 4]
@@ -304,7 +268,7 @@ fn recreates_a_missing_service() {
 
 #[test]
 fn reports_a_changed_credentials_secret() {
-    let world = installed();
+    let world = without_drift();
     world.remove("cluster/secret.prodmq-mqctl-credentials");
     world.object(
         "runs-with",
@@ -321,7 +285,7 @@ fn reports_a_changed_credentials_secret() {
 
 #[test]
 fn reports_a_changed_external_service() {
-    let world = with_profile(installed(), "{type: NodePort}");
+    let world = with_expose(without_drift(), "{type: NodePort}");
     assert_snapshot!(told(&world), @"
     status [exit 0]
     json: objects expose: - / -
@@ -345,7 +309,7 @@ fn reports_a_changed_external_service() {
 
 #[test]
 fn reports_another_default_user() {
-    let world = installed();
+    let world = without_drift();
     world.profile("prodmq", &format!("{PROFILE}credentials: {{username: shop}}\n"));
     assert_snapshot!(told(&world), @"
     status [exit 0]
@@ -358,10 +322,10 @@ fn reports_another_default_user() {
 
 #[test]
 fn compares_external_charts_by_profile_fields() {
-    let world = installed();
-    speak(&world, "bitnami", ", podManagementPolicy: Parallel");
-    world.object("release", &release("16.0.16"));
-    let mut set = set(&World::installed());
+    let world = without_drift();
+    use_external_chart(&world, "bitnami", ", podManagementPolicy: Parallel");
+    world.object("release", &external_release("16.0.16"));
+    let mut set = stateful_set_without_drift(&World::installed());
     set["spec"]["template"]["spec"]["containers"][0]["image"] =
         json!("mirror.example:5000/mq/rabbitmq:4.3.5");
     world.object("statefulset.prodmq", &set);

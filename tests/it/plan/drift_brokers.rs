@@ -3,14 +3,16 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
+use crate::fixtures::brokers::extend_broker_status;
+use crate::fixtures::releases::{with_broker_status, without_drift};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::PROFILE;
-use crate::plan::drift::{answers, installed, told, with_answers};
+use crate::plan::drift::told;
 
 #[test]
 fn reports_brokers_of_different_versions() {
-    let world = with_answers(&json!({"flagsOff": ["of_the_newer"]}));
+    let world = with_broker_status(&json!({"flagsOff": ["of_the_newer"]}));
     let mut answer = objects::broker_status("prodmq-2");
     answer["version"] = json!("4.3.9");
     world.object("answer.prodmq-2", &answer);
@@ -29,7 +31,7 @@ fn reports_brokers_of_different_versions() {
 
 #[test]
 fn reports_a_missing_user() {
-    assert_snapshot!(told(&with_answers(&json!({"users": [{"name": "user", "tags": ["monitoring"]}]}))), @"
+    assert_snapshot!(told(&with_broker_status(&json!({"users": [{"name": "user", "tags": ["monitoring"]}]}))), @"
     status [exit 0]
       drift         user `user` is not an administrator: mqctl ctl prodmq --broker prodmq-0 -- set_user_tags user administrator
     json: broker user: administrator / monitoring
@@ -40,7 +42,7 @@ fn reports_a_missing_user() {
     Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker user: administrator / monitoring
     ");
-    assert_snapshot!(told(&with_answers(&json!({"users": []}))), @"
+    assert_snapshot!(told(&with_broker_status(&json!({"users": []}))), @"
     status [exit 0]
       drift         user `user` doesn't exist on the brokers: mqctl ctl prodmq --broker prodmq-0 -- add_user user
                     # prompts for a password
@@ -58,7 +60,7 @@ fn reports_a_missing_user() {
 #[test]
 fn reports_guest_unless_the_definitions_contain_it() {
     let users = json!([{"name": "user", "tags": ["administrator"]}, {"name": "guest", "tags": ["administrator"]}]);
-    let world = with_answers(&json!({"users": users}));
+    let world = with_broker_status(&json!({"users": users}));
     assert_snapshot!(told(&world), @"
     status [exit 0]
       drift         the default user `guest` exists, and its password is well known: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
@@ -77,7 +79,7 @@ fn reports_guest_unless_the_definitions_contain_it() {
 
 #[test]
 fn reports_disabled_feature_flags() {
-    let world = with_answers(&json!({"flagsOff": ["khepri_db", "rabbitmq_4.2.0"]}));
+    let world = with_broker_status(&json!({"flagsOff": ["khepri_db", "rabbitmq_4.2.0"]}));
     assert_snapshot!(told(&world), @"
     status [exit 0]
       drift         stable feature flags are disabled (khepri_db, rabbitmq_4.2.0), but the next version requires them: mqctl upgrade prodmq --enable-feature-flags
@@ -103,7 +105,7 @@ fn reports_definitions_that_the_brokers_lack() {
         json!({"vhost": vhost, "name": name, "pattern": "^it's", "apply-to": "queues", "priority": 1,
             "definition": {"max-length": limit}})
     };
-    let world = installed();
+    let world = without_drift();
     world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
     let wished = json!({
         "vhosts": [{"name": "/"}, {"name": "shop"}], "users": [{"name": "clerk", "tags": ["monitoring"]}],
@@ -111,7 +113,7 @@ fn reports_definitions_that_the_brokers_lack() {
     });
     world.write("work/profiles/d.json", &wished.to_string());
     let there = [policy("/", "same", 1), policy("/", "other", 9), policy("/", "theirs", 4)];
-    answers(
+    extend_broker_status(
         &world,
         &json!({"defined": {"vhosts": [{"name": "/"}], "users": [{"name": "user"}], "policies": there}}),
     );
@@ -129,7 +131,7 @@ fn reports_definitions_that_the_brokers_lack() {
     let run = world.run(&["status", "prodmq"]);
     assert_eq!(asked(&run), PODS.len(), "{run}");
     assert_eq!(
-        asked(&installed().run(&["status", "prodmq"])),
+        asked(&without_drift().run(&["status", "prodmq"])),
         0,
         "only where there are some to compare with"
     );
@@ -137,7 +139,7 @@ fn reports_definitions_that_the_brokers_lack() {
 
 #[test]
 fn prints_all_differences_as_json() {
-    let world = with_answers(
+    let world = with_broker_status(
         &json!({"users": [{"name": "user", "tags": []}, {"name": "guest", "tags": []}]}),
     );
     let page = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json();

@@ -4,30 +4,17 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
+use crate::fixtures::queues::with_messages;
+use crate::fixtures::releases::{
+    DEPLOYED_MANIFEST, installed_with, with_edited_profile, with_next_manifest,
+};
 use crate::harness::world::{PROFILE, World};
-use crate::lifecycle::scale::with_messages;
-use crate::upgrade::{DEPLOYED, changed};
-
-/// A release that mqctl installed from a profile with these extra lines.
-pub fn applied(lines: &str) -> World {
-    let world = World::new();
-    world.profile("prodmq", &format!("{PROFILE}{lines}"));
-    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    world.write("cluster/manifest", DEPLOYED);
-    world.object("next", &json!({"manifest": DEPLOYED}));
-    world
-}
-
-/// A release whose profile was edited after the install. The next revision restarts the brokers.
-pub fn edited(before: &str, after: &str) -> World {
-    let world = applied(before);
-    world.profile("prodmq", &format!("{PROFILE}{after}"));
-    world.object("next", &json!({"manifest": DEPLOYED.replace("512Mi", "2Gi")}));
-    world
-}
 
 fn plan(before: &str, after: &str, flags: &[&str]) -> String {
-    edited(before, after).run(&[&["plan", "prodmq"], flags].concat()).assert_exit(0).stdout
+    with_edited_profile(before, after)
+        .run(&[&["plan", "prodmq"], flags].concat())
+        .assert_exit(0)
+        .stdout
 }
 
 const LESS_MEMORY: &str = "resources: {limits: {memory: 512Mi}}\n";
@@ -58,7 +45,7 @@ fn diff_adds_the_objects_and_no_steps() {
 
 #[test]
 fn json_includes_the_effect_on_clients() {
-    let run = edited(LESS_MEMORY, MORE_MEMORY).run(&["plan", "prodmq", "-o", "json"]);
+    let run = with_edited_profile(LESS_MEMORY, MORE_MEMORY).run(&["plan", "prodmq", "-o", "json"]);
     assert_eq!(
         run.assert_exit(0).json()["explanations"],
         json!([
@@ -87,9 +74,9 @@ fn an_empty_list_is_no_change() {
 
 #[test]
 fn a_larger_volume_announces_the_new_stateful_set() {
-    let world = applied("");
+    let world = installed_with("");
     world.profile("prodmq", &format!("{PROFILE}storage: {{size: 16Gi}}\n"));
-    world.object("next", &json!({"manifest": DEPLOYED.replace("8Gi", "16Gi")}));
+    world.object("next", &json!({"manifest": DEPLOYED_MANIFEST.replace("8Gi", "16Gi")}));
 
     let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
     assert!(page.contains("8Gi -> 16Gi") && page.contains("Helm will recreate it"), "{page}");
@@ -150,7 +137,7 @@ fn a_changed_masked_value_gets_a_row() {
 
 #[test]
 fn a_profile_edit_does_not_hide_an_addition_from_definitions() {
-    let world = edited(LESS_MEMORY, &format!("{MORE_MEMORY}definitions: d.json\n"));
+    let world = with_edited_profile(LESS_MEMORY, &format!("{MORE_MEMORY}definitions: d.json\n"));
     let queue = json!({"vhost": "/", "name": "refunds", "durable": true});
     world.write("work/profiles/d.json", &json!({"queues": [queue]}).to_string());
     world.object("definitions.json", &json!({"vhosts": [{"name": "/"}], "queues": []}));
@@ -162,7 +149,7 @@ fn a_profile_edit_does_not_hide_an_addition_from_definitions() {
 
 #[test]
 fn a_pipeline_prints_the_same_rows_as_plan() {
-    let world = edited(LESS_MEMORY, MORE_MEMORY);
+    let world = with_edited_profile(LESS_MEMORY, MORE_MEMORY);
     let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
     let log = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0).stderr;
 
@@ -176,9 +163,9 @@ fn a_pipeline_prints_the_same_rows_as_plan() {
 
 #[test]
 fn an_existing_risk_takes_one_line_and_a_new_one_is_spelled_out() {
-    let low_memory = DEPLOYED.replace("512Mi", "256Mi");
+    let low_memory = DEPLOYED_MANIFEST.replace("512Mi", "256Mi");
     let details = "a memory limit of 256Mi is too low";
-    let world = changed(&low_memory);
+    let world = with_next_manifest(&low_memory);
 
     let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
     assert!(page.contains(details) && !page.contains("Existing risks"), "{page}");
@@ -196,7 +183,9 @@ fn an_existing_risk_takes_one_line_and_a_new_one_is_spelled_out() {
 
 #[test]
 fn an_upgrade_does_not_repeat_how_to_connect() {
-    let run = edited(LESS_MEMORY, MORE_MEMORY).run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    let run = with_edited_profile(LESS_MEMORY, MORE_MEMORY)
+        .run(&["upgrade", "prodmq", "--yes"])
+        .assert_exit(0);
     assert_eq!(run.stdout, "prodmq is ready.\n");
 }
 
@@ -229,8 +218,8 @@ fn a_scale_down_does_not_count_the_leaving_broker_as_a_restart() {
     assert!(page.contains("Stop prodmq-2") && !page.contains("Restarts"), "{page}");
 
     // If the pod template changes too, all brokers get it before one of them leaves.
-    let next = DEPLOYED.replace("replicas: 3", "replicas: 2").replace("512Mi", "2Gi");
-    let world = with_messages(changed(&next));
+    let next = DEPLOYED_MANIFEST.replace("replicas: 3", "replicas: 2").replace("512Mi", "2Gi");
+    let world = with_messages(with_next_manifest(&next));
     world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
 
     let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;

@@ -8,29 +8,17 @@ use mqctl::error::code::ErrorCode;
 use mqctl::kube::target::Target;
 use serde_json::{Value, json};
 
-use crate::charts::external::{release, speak};
-use crate::harness::transcript::Transcript;
+use crate::fixtures::assertions::forecast_section;
+use crate::fixtures::charts::{
+    before_external_install, external_release, rendered_manifest, rendered_revision,
+    use_external_chart,
+};
 use crate::harness::world::{PROFILE, World};
-
-/// Returns the next revision in Helm's format.
-pub fn rendered(family: &str) -> Value {
-    let text = match family {
-        "builtin" => include_str!("../rendered/builtin.json"),
-        "switched" => include_str!("../rendered/switched.json"),
-        "stable" => include_str!("../rendered/stable.json"),
-        _ => include_str!("../rendered/bitnami.json"),
-    };
-    serde_json::from_str(text).unwrap()
-}
-
-pub fn manifest(family: &str) -> String {
-    rendered(family)["manifest"].as_str().unwrap().to_owned()
-}
 
 /// Returns the rendered objects.
 pub fn objects(family: &str) -> Vec<Value> {
     use serde::Deserialize as _;
-    let text = manifest(family);
+    let text = rendered_manifest(family);
     serde_yaml::Deserializer::from_str(&text).map(|one| Value::deserialize(one).unwrap()).collect()
 }
 
@@ -69,7 +57,7 @@ pub fn broker(set: &mut Value) -> &mut Value {
 fn built_in_chart_has_no_risks() {
     assert_eq!(told("builtin", "/var/lib/rabbitmq/mnesia", &objects("builtin")), []);
     let world = World::new();
-    world.respond("helm template *", 0, &manifest("builtin"), "");
+    world.respond("helm template *", 0, &rendered_manifest("builtin"), "");
     let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!((&page["rendered"], &page["forecast"]), (&json!(true), &json!([])));
     assert!(!world.run(&["inspect", "prodmq"]).assert_exit(0).stdout.contains("Risks"));
@@ -292,23 +280,9 @@ fn ignores_internal_ports_of_an_external_service() {
     assert_eq!(clients_alone, []);
 }
 
-/// Returns just the risks section.
-pub fn section(run: &Transcript) -> String {
-    let lines = run.stdout.lines().skip_while(|line| !line.starts_with("forecast"));
-    lines.take_while(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
-}
-
-pub fn wished(family: &str) -> World {
-    let world = World::new();
-    speak(&world, family, "");
-    world.respond("helm template *", 0, &manifest(family), "");
-    world.object("next", &rendered(family));
-    world
-}
-
 #[test]
 fn warns_before_a_first_install_of_stable() {
-    let world = wished("stable");
+    let world = before_external_install("stable");
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
@@ -334,12 +308,15 @@ fn warns_before_a_first_install_of_stable() {
 
     Use -v to see all 6 steps.
     ");
-    assert_eq!(section(&world.run(&["inspect", "prodmq", "-v"]).assert_exit(0)), section(&run));
+    assert_eq!(
+        forecast_section(&world.run(&["inspect", "prodmq", "-v"]).assert_exit(0)),
+        forecast_section(&run)
+    );
 }
 
 #[test]
 fn publishes_unready_pods_before_helm_starts_them_in_parallel() {
-    let run = wished("stable").run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    let run = before_external_install("stable").run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let calls = run.plan_changes();
     let helm = calls.iter().position(|call| call.verb() == "upgrade").unwrap();
 
@@ -350,7 +327,7 @@ fn publishes_unready_pods_before_helm_starts_them_in_parallel() {
 
 #[test]
 fn prints_risks_of_bitnami_as_json() {
-    let world = wished("bitnami");
+    let world = before_external_install("bitnami");
     let plan = world.run(&["plan", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_snapshot!(serde_json::to_string_pretty(&plan["forecast"]).unwrap(), @r#"
     [
@@ -453,10 +430,10 @@ fn prints_risks_of_bitnami_as_json() {
 #[test]
 fn reports_risks_of_an_installed_release() {
     let world = World::installed();
-    speak(&world, "bitnami", "");
-    world.object("release", &release("16.0.16"));
-    world.write("cluster/manifest", &manifest("bitnami"));
-    world.object("next", &rendered("bitnami"));
+    use_external_chart(&world, "bitnami", "");
+    world.object("release", &external_release("16.0.16"));
+    world.write("cluster/manifest", &rendered_manifest("bitnami"));
+    world.object("next", &rendered_revision("bitnami"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("nothing to change"), "{run}");
     assert!(run.stdout.contains("Existing risks: KHEPRI-LEADER"), "{run}");
@@ -464,7 +441,8 @@ fn reports_risks_of_an_installed_release() {
 
 #[test]
 fn prints_risks_before_an_install_in_a_pipeline() {
-    let run = wished("bitnami").run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    let run =
+        before_external_install("bitnami").run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let first = run
         .stderr
         .lines()
@@ -477,7 +455,7 @@ fn prints_risks_before_an_install_in_a_pipeline() {
 fn warns_about_the_number_of_brokers_once() {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}replicas: 2\nvalues: {{podLabels: {{a: b}}}}\n"));
-    let two = manifest("builtin").replace("\n  replicas: 3", "\n  replicas: 2");
+    let two = rendered_manifest("builtin").replace("\n  replicas: 3", "\n  replicas: 2");
     world.respond("helm template *", 0, &two, "");
     world.object("next", &json!({"manifest": two}));
     for verb in ["plan", "inspect"] {
@@ -495,7 +473,7 @@ fn warns_about_the_number_of_brokers_once() {
 #[test]
 fn rejects_a_chart_that_does_not_render() {
     let world = World::with_secrets();
-    speak(&world, "bitnami", "");
+    use_external_chart(&world, "bitnami", "");
     world.respond(
         "helm upgrade * --dry-run *",
         1,
@@ -586,8 +564,8 @@ fn an_offline_check_runs_the_rules() {
     const CHECK: [&str; 3] = ["check", "--offline", "prodmq"];
 
     let world = World::new();
-    speak(&world, "bitnami", "");
-    let mut set = crate::harness::objects::stateful_set_in(&manifest("bitnami"));
+    use_external_chart(&world, "bitnami", "");
+    let mut set = crate::harness::objects::stateful_set_in(&rendered_manifest("bitnami"));
     broker(&mut set)["image"] = WITHDRAWN.into();
     world.respond("helm template *", 0, &set.to_string(), "");
     let run = world.run(&CHECK).assert_exit(0);

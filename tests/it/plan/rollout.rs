@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::{PROFILE, World};
-use crate::upgrade::{DEPLOYED, changed, more_memory};
 
 /// Returns the step that waits for the brokers.
 fn wait(world: &World) -> String {
@@ -45,7 +45,7 @@ fn half_rolled(world: &World, new: &[&str]) {
 
 #[test]
 fn does_not_restart_a_broker_that_is_down() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     without_image(&world, "prodmq-2");
     assert_eq!(
         wait(&world),
@@ -55,7 +55,7 @@ fn does_not_restart_a_broker_that_is_down() {
 
 #[test]
 fn estimates_the_start_of_one_new_broker() {
-    let world = changed(&DEPLOYED.replace("replicas: 3", "replicas: 4"));
+    let world = with_next_manifest(&DEPLOYED_MANIFEST.replace("replicas: 3", "replicas: 4"));
     world.profile("prodmq", &format!("{PROFILE}replicas: 4\n"));
     assert_eq!(wait(&world), "Wait for 1 broker to start prodmq-3; up to 10m");
 }
@@ -81,7 +81,7 @@ fn corrected_tag_restarts_only_affected_brokers() {
         (right, "Wait for 1 broker to start prodmq-2; up to 10m"),
         ("4.3.9", "Roll out the change prodmq-1, prodmq-0: each must serve as well as before"),
     ] {
-        let world = changed(&manifest(tag));
+        let world = with_next_manifest(&manifest(tag));
         world.write("cluster/manifest", &manifest("9.9.9"));
         half_rolled(&world, &["prodmq-2"]);
         without_image(&world, "prodmq-2");

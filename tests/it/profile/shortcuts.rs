@@ -4,6 +4,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::CHECK;
+use crate::fixtures::charts::rendered_manifest;
 use crate::harness::world::{PROFILE, World};
 
 const COMMON: &str =
@@ -214,7 +215,7 @@ fn rejects_configuration_lines_without_an_equals_sign() {
 #[test]
 fn fix_for_low_memory_names_resources_at_the_top_level() {
     let world = with("resources: {limits: {memory: 256Mi}}\n");
-    let manifest = crate::plan::lint::manifest("builtin").replace("memory: 1Gi", "memory: 256Mi");
+    let manifest = rendered_manifest("builtin").replace("memory: 1Gi", "memory: 256Mi");
     world.respond("helm template *", 0, &manifest, "");
     let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(page["forecast"][0]["fix"], "resources: {limits: {memory: 1Gi}}");

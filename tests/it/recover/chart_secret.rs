@@ -3,20 +3,21 @@
 
 use serde_json::json;
 
-use crate::credentials::leaks::nowhere;
+use crate::fixtures::assertions::assert_not_leaked;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::stopped_on_chart;
+use crate::fixtures::plain_helm::{stable, text};
 use crate::harness::objects::{COOKIE, PASSWORD};
-use crate::harness::plain_helm::{stable, text};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::recover::AUTO;
-use crate::recover::force_boot_by_chart::{FORCE, stopped};
+use crate::recover::force_boot_by_chart::FORCE;
 
 const MINE: &str = "prodmq-mqctl-credentials";
 
 /// All brokers are waiting. Their template uses the Secret `prodmq`, which isn't in the chart's
 /// next revision.
 fn taken_over() -> World {
-    let world = stopped("stable");
+    let world = stopped_on_chart("stable");
     let refer = |file: &str, secret: &str| {
         let mut set: serde_json::Value = serde_json::from_str(&text(&world, file)).unwrap();
         set["spec"]["template"]["spec"]["containers"][0]["env"] =
@@ -53,13 +54,13 @@ fn force_boot_by_chart_keeps_the_secret_of_the_pods() {
 fn recover_restores_a_missing_secret_before_pods_start() {
     let world = taken_over();
     world.remove("cluster/secret.prodmq");
-    let run = world.run(&AUTO).assert_exit(0);
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
     assert!(run.stderr.contains("Restored Secret prodmq"), "{run}");
     assert!(place(&run, "Secret") < place(&run, "--cascade=orphan"), "{run}");
     let restored = text(&world, "cluster/secret.prodmq");
     assert!(restored.contains("rabbitmq-erlang-cookie"), "{restored}");
     assert_eq!(world.journal()["replacedSecrets"][0], "prodmq", "{run}");
-    [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
+    [PASSWORD, COOKIE].iter().for_each(|secret| assert_not_leaked(secret, &run));
 }
 
 #[test]
@@ -68,7 +69,7 @@ fn recover_reports_a_missing_secret_with_unknown_content() {
     let set = text(&world, "cluster/statefulset.prodmq").replace("rabbitmq-password", "tls.key");
     world.write("cluster/statefulset.prodmq", &set);
     world.remove("cluster/secret.prodmq");
-    let run = world.run(&AUTO).assert_exit(78);
+    let run = world.run(&RECOVER_AUTO).assert_exit(78);
     assert_eq!(run.plan_changes().len(), 1, "only the evidence is kept: {run}");
     assert!(run.stderr.contains("pods need Secret `prodmq`, but it does not exist"), "{run}");
 }

@@ -7,53 +7,41 @@ use std::process::Command;
 
 use serde_json::json;
 
+use crate::fixtures::brokers::{recorded_log, with_pod_prefix};
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::{COLLECT_EVIDENCE, RECOVER_AUTO};
+use crate::fixtures::outages::{
+    RUNNING_VM, all_brokers_waiting, mnesia_probe, one_broker_crashing, switch_to_khepri,
+};
+use crate::fixtures::queues::recorded_queues;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::{PROFILE, World};
-use crate::recover::evidence::{RECOVER, RUNS, probe};
-use crate::recover::queues::recorded;
 use crate::recover::resume::nothing_is_left;
-use crate::recover::{AUTO, khepri, stateful_set, trap};
 
 const LOGS: &str = "mqctl logs prodmq --tail 100";
 
-/// `prodmq-0` is serving clients, and `prodmq-1` is crash-looping.
-pub fn one_fails() -> World {
-    let world = trap();
-    for pod in ["prodmq-0", "prodmq-2"] {
-        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(true)));
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], RUNS));
-    }
-    world.write("cluster/probe.prodmq-1", &probe("prodmq-1", &PODS, &[], ""));
-    let crashed = json!({"containerStatuses": [{"name": "rabbitmq", "restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
-    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &crashed));
-    let mut set = stateful_set("Parallel", true);
-    set["status"]["readyReplicas"] = json!(3);
-    world.object("statefulset.prodmq", &set);
-    world
-}
-
-/// Makes `prodmq-2` fail like `prodmq-1` does in `one_fails`.
+/// Makes `prodmq-2` fail like `prodmq-1` does in `one_broker_crashing`.
 fn fail_second_broker(world: &World) {
     let crashed = fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
     world.write("cluster/pod.prodmq-2", &crashed.replace("prodmq-1", "prodmq-2"));
-    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
+    world.write("cluster/probe.prodmq-2", &mnesia_probe("prodmq-2", &PODS, &[], ""));
 }
 
 fn log_boot_error(world: &World, pod: &str, error: &str) {
     let log =
         format!("2026-11-22 08:57:48.000000+00:00 [error] <0.1.0> Error during startup: {error}");
-    world.write(&format!("cluster/log.{pod}"), &crate::recover::evidence::logged(pod, &log));
+    world.write(&format!("cluster/log.{pod}"), &with_pod_prefix(pod, &log));
 }
 
 fn failing_with(error: &str) -> World {
-    let world = one_fails();
+    let world = one_broker_crashing();
     log_boot_error(&world, "prodmq-1", error);
     world
 }
 
 #[track_caller]
 fn hints_without_strategy(world: &World) -> Vec<String> {
-    let run = world.run(&AUTO).assert_exit(78);
+    let run = world.run(&RECOVER_AUTO).assert_exit(78);
     assert!(run.stderr.contains("no recovery strategy applies"), "{run}");
     assert!(!run.stderr.contains("Recovery strategies"), "{run}");
     run.stderr.lines().filter_map(|line| line.strip_prefix("hint: ")).map(str::to_owned).collect()
@@ -68,14 +56,14 @@ fn no_strategy_applies_to_an_invalid_configuration() {
 }
 
 fn only_broker_fails() -> World {
-    let world = one_fails();
-    let mut set = stateful_set("Parallel", true);
+    let world = one_broker_crashing();
+    let mut set = stateful_set_with_policy("Parallel", true);
     set["spec"]["replicas"] = json!(1);
     world.object("statefulset.prodmq", &set);
     world.profile("prodmq", &format!("{PROFILE}replicas: 1\n"));
 
     let crashed = fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
-    let volume = alone(&probe("prodmq-1", &["prodmq-1"], &[], ""));
+    let volume = alone(&mnesia_probe("prodmq-1", &["prodmq-1"], &[], ""));
     world.write("cluster/pod.prodmq-0", &crashed.replace("prodmq-1", "prodmq-0"));
     world.write("cluster/probe.prodmq-0", &volume.replace("prodmq-1", "prodmq-0"));
     world.remove("cluster/log.prodmq-0");
@@ -98,19 +86,21 @@ fn plans_a_recovery_if_the_only_broker_waited_for_former_peers() {
         log_boot_error(&world, "prodmq-0", &format!("{{error,{reason}}}"));
 
         // This broker never becomes ready, so don't wait for it.
-        let run = world.run(&[&AUTO[..], &["--timeout", "2s"]].concat());
+        let run = world.run(&[&RECOVER_AUTO[..], &["--timeout", "2s"]].concat());
         assert!(run.stderr.contains("Recovery strategies"), "{run}");
     }
 }
 
 #[test]
 fn recovers_a_broker_that_timed_out_waiting_for_tables() {
-    failing_with("{error,{timeout_waiting_for_tables,[rabbit_user]}}").run(&AUTO).assert_exit(0);
+    failing_with("{error,{timeout_waiting_for_tables,[rabbit_user]}}")
+        .run(&RECOVER_AUTO)
+        .assert_exit(0);
 }
 
 fn locked() -> World {
-    let world = one_fails();
-    let text = probe("prodmq-1", &PODS, &[], "")
+    let world = one_broker_crashing();
+    let text = mnesia_probe("prodmq-1", &PODS, &[], "")
         .replace("@@ times\n", "@@ times\n1795337000 schema_upgrade_lock\n");
     world.write("cluster/probe.prodmq-1", &text);
     world
@@ -119,7 +109,7 @@ fn locked() -> World {
 #[test]
 fn removes_the_lock_file_of_an_interrupted_schema_upgrade() {
     let world = locked();
-    let run = world.run(&AUTO).assert_exit(0);
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
     assert!(
         run.stderr.contains("prodmq-1 can't start because an interrupted schema upgrade"),
         "{run}"
@@ -141,7 +131,7 @@ fn keeps_the_lock_file_of_a_running_schema_upgrade() {
     let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run"]).assert_exit(0);
     assert!(!run.stdout.contains("lock file"), "{run}");
     let log = "2026-11-22 08:57:48.000000+00:00 [error] <0.1.0> {error,previous_upgrade_failed}";
-    world.write("cluster/log.prodmq-1", &crate::recover::evidence::logged("prodmq-1", log));
+    world.write("cluster/log.prodmq-1", &with_pod_prefix("prodmq-1", log));
     let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run"]).assert_exit(0);
     assert!(run.stdout.contains("Remove the lock file on prodmq-1"), "{run}");
 }
@@ -173,26 +163,26 @@ fn restores_the_backup_after_a_second_failed_upgrade() {
 
 /// Lets a `together` attempt time out, with the pods coming back as they were.
 fn tried_together(world: World) -> World {
-    let mut set = stateful_set("Parallel", true);
+    let mut set = stateful_set_with_policy("Parallel", true);
     set["status"]["readyReplicas"] = json!(2);
     world.object("statefulset.prodmq", &set);
     for pod in &PODS[1..] {
         let before = fs::read_to_string(world.path(&format!("cluster/pod.{pod}"))).unwrap();
         world.write(&format!("chart/pod.{pod}"), &before);
     }
-    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(3);
+    let run = world.run(&[&RECOVER_AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(3);
     assert!(world.journal()["timedOutStrategy"].is_object(), "{run}");
     world
 }
 
 #[test]
 fn does_not_repeat_a_strategy_that_did_not_help() {
-    let world = tried_together(one_fails());
+    let world = tried_together(one_broker_crashing());
 
-    let json = world.run(&[&RECOVER[..], &["-o", "json"]].concat());
+    let json = world.run(&[&COLLECT_EVIDENCE[..], &["-o", "json"]].concat());
     assert!(json.stdout.contains("and prodmq-1 still cannot start"), "{json}");
 
-    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(78);
+    let run = world.run(&[&RECOVER_AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("and prodmq-1 still cannot start"), "{run}");
     assert!(run.stderr.contains("mqctl doctor prodmq"), "{run}");
     world
@@ -202,9 +192,9 @@ fn does_not_repeat_a_strategy_that_did_not_help() {
 
 #[test]
 fn a_failed_attempt_does_not_rule_out_a_different_repair() {
-    let world = tried_together(one_fails());
-    let log = crate::doctor::known_messages::log("quorum-wal");
-    world.write("cluster/log.prodmq-1", &crate::recover::evidence::logged("prodmq-1", &log));
+    let world = tried_together(one_broker_crashing());
+    let log = recorded_log("quorum-wal");
+    world.write("cluster/log.prodmq-1", &with_pod_prefix("prodmq-1", &log));
 
     let run = world.run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.stderr.contains("1   repair the file on prodmq-1"), "{run}");
@@ -212,11 +202,11 @@ fn a_failed_attempt_does_not_rule_out_a_different_repair() {
 
 #[test]
 fn the_last_resort_for_one_broker_is_to_replace_it() {
-    let world = tried_together(one_fails());
-    let queues = recorded("healthy", "prodmq");
+    let world = tried_together(one_broker_crashing());
+    let queues = recorded_queues("healthy", "prodmq");
     world.respond("kubectl * exec *queues:list*false*", 0, &format!("mqctl {queues}"), "");
 
-    let run = world.run(&AUTO).assert_exit(78);
+    let run = world.run(&RECOVER_AUTO).assert_exit(78);
     assert!(!run.stderr.contains("mqctl rebuild"), "{run}");
 
     let command = run.hint_with("--strategy replace");
@@ -231,33 +221,33 @@ fn the_last_resort_for_one_broker_is_to_replace_it() {
 
 #[test]
 fn the_last_resort_for_two_brokers_is_to_continue_without_them() {
-    let world = one_fails();
+    let world = one_broker_crashing();
     fail_second_broker(&world);
     let world = tried_together(world);
 
-    let run = world.run(&AUTO).assert_exit(78);
+    let run = world.run(&RECOVER_AUTO).assert_exit(78);
     assert!(run.stderr.contains("hint: mqctl force-boot prodmq --broker prodmq-0"), "{run}");
 }
 
 #[test]
 fn wakes_the_leader_of_khepri_for_a_stopped_member() {
     let wakes_leader = |world: &World| {
-        let run = world.run(&AUTO).assert_exit(0);
+        let run = world.run(&RECOVER_AUTO).assert_exit(0);
         run.plan_changes().iter().any(|call| call.to_string().contains("write_to_khepri"))
     };
     let on_khepri = |world: World, running: &[&str]| {
         for pod in running {
-            let runs = RUNS.replace(r#""khepri":false"#, r#""khepri":true"#);
-            world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], &runs));
+            let runs = RUNNING_VM.replace(r#""khepri":false"#, r#""khepri":true"#);
+            world.write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, &PODS, &[], &runs));
         }
-        PODS.iter().for_each(|pod| khepri(&world, pod));
+        PODS.iter().for_each(|pod| switch_to_khepri(&world, pod));
         world
     };
 
-    assert!(wakes_leader(&on_khepri(one_fails(), &["prodmq-0", "prodmq-2"])));
-    assert!(!wakes_leader(&one_fails()), "Mnesia has no leader");
+    assert!(wakes_leader(&on_khepri(one_broker_crashing(), &["prodmq-0", "prodmq-2"])));
+    assert!(!wakes_leader(&one_broker_crashing()), "Mnesia has no leader");
 
-    let minority = one_fails();
+    let minority = one_broker_crashing();
     fail_second_broker(&minority);
     assert!(!wakes_leader(&on_khepri(minority, &["prodmq-0"])), "a minority has no leader");
 }
@@ -265,11 +255,11 @@ fn wakes_the_leader_of_khepri_for_a_stopped_member() {
 /// The old volume was deleted, and the broker cannot join with the data on the new one.
 #[test]
 fn warns_about_data_lost_with_a_replaced_volume() {
-    let world = one_fails();
-    let text = probe("prodmq-1", &["prodmq-1"], &[], "");
+    let world = one_broker_crashing();
+    let text = mnesia_probe("prodmq-1", &["prodmq-1"], &[], "");
     let text: Vec<&str> = text.lines().filter(|line| !line.ends_with(" rabbit_serial")).collect();
     world.write("cluster/probe.prodmq-1", &alone(&text.join("\n")));
-    let run = world.run(&AUTO).assert_exit(64);
+    let run = world.run(&RECOVER_AUTO).assert_exit(64);
     assert!(run.stderr.contains("classic queues on prodmq-1 and their messages"), "{run}");
     assert!(!run.stderr.contains("loses nothing"), "{run}");
 }
@@ -285,9 +275,9 @@ fn alone(probe: &str) -> String {
 /// The interrupted recovery's image can no longer be pulled, and `upgrade` sets a different one.
 #[test]
 fn cancels_a_recovery_that_cannot_be_completed() {
-    let world = trap();
+    let world = all_brokers_waiting();
     world.write("kill/before", "kubectl * delete *configmap/prodmq-hold*\n");
-    assert_eq!(world.run_with_children(&AUTO).code, Some(128 + 9));
+    assert_eq!(world.run_with_children(&RECOVER_AUTO).code, Some(128 + 9));
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::without_image()));
     let refused = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     assert!(

@@ -1,20 +1,12 @@
 //! A damaged file crashes `prodmq-1` on every start. The logs come from real brokers.
 
-use super::AUTO;
-use super::crash_loops::one_fails;
-use super::evidence::{logged, probe};
-use crate::doctor::known_messages::log;
+use crate::fixtures::brokers::{recorded_log, with_pod_prefix};
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{erase_volume, mnesia_probe, with_damaged_file};
 use crate::harness::objects::PODS;
 use crate::harness::world::World;
-use crate::recover::blank;
 
 const DRY_RUN: [&str; 5] = ["recover", "prodmq", "--strategy", "auto", "--dry-run"];
-
-pub fn damaged(recording: &str) -> World {
-    let world = one_fails();
-    world.write("cluster/log.prodmq-1", &logged("prodmq-1", &log(recording)));
-    world
-}
 
 fn recommended(world: &World) -> String {
     let run = world.run(&DRY_RUN).assert_exit(0);
@@ -24,7 +16,7 @@ fn recommended(world: &World) -> String {
 
 #[test]
 fn repairs_the_file_before_it_starts_the_broker() {
-    let run = damaged("quorum-wal").run(&AUTO).assert_exit(0);
+    let run = with_damaged_file("quorum-wal").run(&RECOVER_AUTO).assert_exit(0);
     assert!(
         run.stderr.contains("problem: prodmq-1 cannot start: its quorum queue write-ahead log"),
         "{run}"
@@ -41,36 +33,36 @@ fn recommends_what_loses_less() {
     for recording in
         ["quorum-wal", "coordination-wal", "feature-flags", "cluster-nodes", "meta-dets"]
     {
-        let line = recommended(&damaged(recording));
+        let line = recommended(&with_damaged_file(recording));
         assert!(line.contains("repair the file on prodmq-1"), "{recording}: {line}");
         assert!(line.contains("loses nothing"), "{recording}: {line}");
     }
     for recording in ["schema", "segment"] {
-        let line = recommended(&damaged(recording));
+        let line = recommended(&with_damaged_file(recording));
         assert!(line.contains("discard the data on prodmq-1"), "{recording}: {line}");
     }
 }
 
 #[test]
 fn a_cut_log_needs_the_name_of_the_release_without_an_intact_majority() {
-    let world = damaged("quorum-wal");
+    let world = with_damaged_file("quorum-wal");
     let crashed = std::fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
     world.write("cluster/pod.prodmq-2", &crashed.replace("prodmq-1", "prodmq-2"));
-    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
-    world.write("cluster/log.prodmq-2", &logged("prodmq-2", &log("quorum-wal")));
+    world.write("cluster/probe.prodmq-2", &mnesia_probe("prodmq-2", &PODS, &[], ""));
+    world.write("cluster/log.prodmq-2", &with_pod_prefix("prodmq-2", &recorded_log("quorum-wal")));
 
     assert!(recommended(&world).contains("quorum queue messages written after the damaged record"));
-    let run = world.run(&AUTO).assert_exit(64);
+    let run = world.run(&RECOVER_AUTO).assert_exit(64);
     assert!(run.stderr.contains("--confirm prodmq"), "{run}");
 }
 
 #[test]
 fn a_blank_volume_is_no_copy() {
-    let world = damaged("quorum-wal");
+    let world = with_damaged_file("quorum-wal");
     let crashed = std::fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
     world.write("cluster/pod.prodmq-2", &crashed.replace("prodmq-1", "prodmq-2"));
-    blank(&world, "prodmq-2");
+    erase_volume(&world, "prodmq-2");
 
-    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(64);
+    let run = world.run(&[&RECOVER_AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(64);
     assert!(run.stderr.contains("after the damaged record"), "{run}");
 }

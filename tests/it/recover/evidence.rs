@@ -5,69 +5,16 @@ use std::io::Write as _;
 use insta::assert_snapshot;
 use serde_json::json;
 
+use crate::fixtures::brokers::with_pod_prefix;
+use crate::fixtures::commands::COLLECT_EVIDENCE;
+use crate::fixtures::outages::{RUNNING_VM, first_broker_waiting, mnesia_probe};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
 use crate::harness::world::World;
 
-pub const RECOVER: [&str; 4] = ["recover", "prodmq", "--evidence-only", "--yes"];
-
-/// Returns the probe output of a Mnesia broker that saw the `running` peers stay up and the `gone`
-/// peers stop.
-pub fn probe(pod: &str, running: &[&str], gone: &[(&str, u32)], vm: &str) -> String {
-    let node = |pod: &&str| format!("'rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local'");
-    let list = |pods: &[&str]| pods.iter().map(node).collect::<Vec<_>>().join(",");
-    let peers: Vec<String> = gone
-        .iter()
-        .map(|(pod, at)| format!("down {} {at}\n", node(pod).trim_matches('\'')))
-        .collect();
-    format!(
-        "\n@@ id\npod={pod} node={} now=1795345200\n\n@@ flags\n[quorum_queue,\n stream_queue].\n\n\
-        @@ nodes_running_at_shutdown\n[{}].\n\n@@ cluster_nodes.config\n{{[{all}],[{all}]}}.\n\n@@ times\n\
-        1795337000 schema.DAT\n1795337700 LATEST.LOG\n1795337700 nodes_running_at_shutdown\n1795337000 rabbit_serial\n\n\
-        @@ clean\n\n@@ sizes\n60 msg_stores\n92 quorum\n\n\
-        @@ cookie\ne7e67c3955e2d982fe7cab051b533e780698f651058d5051df9ac36a2227a681\n{vm}\n@@ peers\n{}\n@@ end\n",
-        node(&pod).trim_matches('\''),
-        list(running),
-        peers.concat(),
-        all = list(&PODS),
-    )
-}
-
-pub const WAITS: &str =
-    "\n@@ vm\nmqctl {\"running\":false,\"version\":\"4.0.5\",\"khepri\":false,\"downs\":[]}\n";
-pub const RUNS: &str =
-    "\n@@ vm\nmqctl {\"running\":true,\"version\":\"4.0.5\",\"khepri\":false,\"downs\":[]}\n";
-
-/// Formats a log the way `kubectl logs` does for multiple pods.
-pub fn logged(pod: &str, log: &str) -> String {
-    log.lines().map(|line| ["[pod/", pod, "/rabbitmq] ", line, "\n"].concat()).collect()
-}
-
-/// The brokers stopped one by one. Then only `prodmq-0` was started, and it's waiting.
-pub fn waiting() -> World {
-    let world = World::installed();
-    world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
-    world.object("statefulset.prodmq", &objects::stateful_set(0, ""));
-    for pod in &PODS[1..] {
-        world.remove(&format!("cluster/pod.{pod}"));
-    }
-    let log = "2026-11-22 08:57:46.942903+00:00 [info] <0.223.0> Starting RabbitMQ 4.0.5 on Erlang 27.3.4\n\
-        2026-11-22 08:57:48.000000+00:00 [info] <0.223.0> Waiting for Mnesia tables for 30000 ms, 9 retries left\n";
-    let log = logged("prodmq-0", log);
-    world.write("cluster/log.prodmq-0", &log);
-    world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], WAITS));
-    world.write(
-        "cluster/probe.prodmq-1",
-        &probe("prodmq-1", &PODS[1..], &[("prodmq-0", 1_795_337_600)], ""),
-    );
-    let both = [("prodmq-0", 1_795_337_600), ("prodmq-1", 1_795_337_650)];
-    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS[2..], &both, ""));
-    world
-}
-
 #[test]
 fn finds_the_last_stopped_broker_from_pods_and_volumes() {
-    let run = waiting().run(&RECOVER);
+    let run = first_broker_waiting().run(&COLLECT_EVIDENCE);
     assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
@@ -95,7 +42,10 @@ fn finds_the_last_stopped_broker_from_pods_and_volumes() {
 
 #[test]
 fn prints_the_evidence_as_json() {
-    let mut page = waiting().run(&[&RECOVER[..], &["-o", "json"]].concat()).assert_exit(0).json();
+    let mut page = first_broker_waiting()
+        .run(&[&COLLECT_EVIDENCE[..], &["-o", "json"]].concat())
+        .assert_exit(0)
+        .json();
     page["nodes"].as_array_mut().unwrap().drain(..2);
     page["taken"] = json!("TAKEN");
     page["strategies"] = page["strategies"][0]["strategy"].clone();
@@ -216,7 +166,7 @@ fn prints_the_evidence_as_json() {
 fn healthy() -> World {
     let world = World::installed();
     for pod in PODS {
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], RUNS));
+        world.write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, &PODS, &[], RUNNING_VM));
         world.write(
             &format!("cluster/log.{pod}"),
             &format!("[pod/{pod}/rabbitmq] Server startup complete\n"),
@@ -227,7 +177,7 @@ fn healthy() -> World {
 
 #[test]
 fn reports_a_healthy_cluster_in_one_line() {
-    let run = healthy().run(&RECOVER).assert_exit(0);
+    let run = healthy().run(&COLLECT_EVIDENCE).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(abbreviate(&run), @"
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
@@ -250,8 +200,9 @@ fn reports_a_healthy_cluster_in_one_line() {
 #[test]
 fn asks_all_brokers_in_parallel() {
     let world = healthy();
-    let pipes =
-        PODS.map(|pod| (world.path(&format!("cluster/probe.{pod}")), probe(pod, &PODS, &[], RUNS)));
+    let pipes = PODS.map(|pod| {
+        (world.path(&format!("cluster/probe.{pod}")), mnesia_probe(pod, &PODS, &[], RUNNING_VM))
+    });
     for (pipe, _) in &pipes {
         std::fs::remove_file(pipe).unwrap();
         assert!(std::process::Command::new("mkfifo").arg(pipe).status().unwrap().success());
@@ -261,19 +212,19 @@ fn asks_all_brokers_in_parallel() {
         let asked: Vec<(std::fs::File, String)> = pipes.into_iter().map(open).collect();
         asked.into_iter().for_each(|(mut pipe, text)| pipe.write_all(text.as_bytes()).unwrap());
     });
-    let run = world.run(&RECOVER).assert_exit(0);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     answers.join().unwrap();
     assert_eq!(run.asked_pods(), PODS, "{run}");
 }
 
 #[test]
 fn reports_a_tie() {
-    let world = waiting();
+    let world = first_broker_waiting();
     let gone = [("prodmq-0", 1_795_337_600)];
     for pod in &PODS[1..] {
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS[1..], &gone, ""));
+        world.write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, &PODS[1..], &gone, ""));
     }
-    assert_snapshot!(world.run(&RECOVER).assert_exit(0).stdout, @"
+    assert_snapshot!(world.run(&COLLECT_EVIDENCE).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
       prodmq-0 ──► prodmq-1 ··· prodmq-2
@@ -293,19 +244,19 @@ fn reports_a_tie() {
 
 #[test]
 fn keeps_the_saved_evidence_if_the_files_change() {
-    let world = waiting();
-    world.run(&RECOVER).assert_exit(0);
+    let world = first_broker_waiting();
+    world.run(&COLLECT_EVIDENCE).assert_exit(0);
     // Since then, prodmq-1 and prodmq-2 have been waiting together, and prodmq-0 has restarted.
     let pod = objects::pod("prodmq-0", &objects::running(false))
         .to_string()
         .replace("08:57:20Z", "11:30:00Z");
     world.write("cluster/pod.prodmq-0", &pod);
     let rewritten =
-        |pod: &str| probe(pod, &["prodmq-0"], &[], "").replace("1795337700", "1795341948");
+        |pod: &str| mnesia_probe(pod, &["prodmq-0"], &[], "").replace("1795337700", "1795341948");
     for pod in &PODS[1..] {
         world.write(&format!("cluster/probe.{pod}"), &rewritten(pod));
     }
-    let run = world.run(&RECOVER).assert_exit(0);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
@@ -331,8 +282,8 @@ fn keeps_the_saved_evidence_if_the_files_change() {
 
 #[test]
 fn replaces_saved_evidence_only_with_consent() {
-    let world = waiting();
-    world.run(&RECOVER).assert_exit(0);
+    let world = first_broker_waiting();
+    world.run(&COLLECT_EVIDENCE).assert_exit(0);
     for pod in PODS {
         let file = format!("cluster/probe.{pod}");
         let text = std::fs::read_to_string(world.path(&file)).unwrap();
@@ -340,7 +291,7 @@ fn replaces_saved_evidence_only_with_consent() {
     }
     let kept =
         std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
-    let run = world.run(&RECOVER[..3]).assert_exit(64);
+    let run = world.run(&COLLECT_EVIDENCE[..3]).assert_exit(64);
     assert!(run.stdout.contains("1 of 3 brokers read"), "{run}");
     assert_snapshot!(run.stderr, @"
     test / rabbitmq / prodmq     Save the evidence
@@ -355,7 +306,7 @@ fn replaces_saved_evidence_only_with_consent() {
         std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap(),
         kept
     );
-    world.run(&RECOVER).assert_exit(0);
+    world.run(&COLLECT_EVIDENCE).assert_exit(0);
     let now =
         std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
     assert_ne!(now, kept);
@@ -363,8 +314,8 @@ fn replaces_saved_evidence_only_with_consent() {
 
 #[test]
 fn never_reads_saves_or_shows_secrets() {
-    let world = waiting();
-    let run = world.run(&[&RECOVER[..], &["-vv"]].concat()).assert_exit(0);
+    let world = first_broker_waiting();
+    let run = world.run(&[&COLLECT_EVIDENCE[..], &["-vv"]].concat()).assert_exit(0);
     let kept =
         std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
     for text in [run.to_string(), kept] {
@@ -376,10 +327,10 @@ fn never_reads_saves_or_shows_secrets() {
 
 #[test]
 fn uses_a_running_broker_as_the_source() {
-    let world = waiting();
+    let world = first_broker_waiting();
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(true)));
-    world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], RUNS));
-    let run = world.run(&RECOVER).assert_exit(0);
+    world.write("cluster/probe.prodmq-0", &mnesia_probe("prodmq-0", &PODS, &[], RUNNING_VM));
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     assert_eq!(
         run.changing_verbs(),
         ["create", "delete"],
@@ -407,24 +358,24 @@ fn does_not_evaluate_ready_brokers_without_exec_permission() {
         "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: no pods/exec",
     );
     world.respond("*logs*", 1, "", "Error from server (Forbidden): pods is forbidden: no pods/log");
-    let run = world.run(&RECOVER).assert_exit(69);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(69);
     run.assert_unchanged();
     assert!(run.stdout.contains("unknown: no broker is known to have stopped"), "{run}");
 }
 
 #[test]
 fn reads_the_stop_order_from_previous_logs() {
-    let world = waiting();
+    let world = first_broker_waiting();
     let gone = [("prodmq-0", 1_795_337_600)];
     for pod in &PODS[1..] {
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS[1..], &gone, ""));
+        world.write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, &PODS[1..], &gone, ""));
     }
     // The files show a tie, but prodmq-2's container crashed and its log has one more line.
     let ended = json!({"containerStatuses": [{"name": "rabbitmq", "restartCount": 1, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &ended));
     let log = "2026-11-22 08:43:20.000000+00:00 [info] <0.578.0> Server startup complete; 3 plugins started.\n\
         2026-11-22 08:54:10.000000+00:00 [info] <0.465.0> rabbit on node 'rabbit@prodmq-1.prodmq-headless' down\n";
-    world.write("cluster/previous.prodmq-2", &logged("prodmq-2", log));
-    let run = world.run(&RECOVER).assert_exit(0);
+    world.write("cluster/previous.prodmq-2", &with_pod_prefix("prodmq-2", log));
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     assert!(run.stdout.contains("prodmq-2 (certain)"), "{run}");
 }

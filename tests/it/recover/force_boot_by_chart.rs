@@ -4,38 +4,16 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 use stand_in::Call;
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::assertions::recovery_summary;
+use crate::fixtures::charts::external_release;
+use crate::fixtures::outages::{set_deployed_values, stopped_on_chart};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 use crate::recover::resume::resume;
-use crate::recover::{stateful_set, story};
 
 pub const FORCE: [&str; 8] =
     ["force-boot", "prodmq", "--broker", "prodmq-2", "--method", "chart", "--confirm", "prodmq"];
-
-/// All brokers have stopped, `prodmq-0` first. The next revision of the chart starts all pods.
-pub fn stopped(chart: &str) -> World {
-    let world = crate::recover::trap();
-    speak(&world, chart, "");
-    let mut set = stateful_set("OrderedReady", false);
-    set["spec"]["template"]["spec"]["containers"][0]["command"] =
-        json!(["sh", "-ec", "exec docker-entrypoint.sh rabbitmq-server"]);
-    world.object("statefulset.prodmq", &set);
-    set["spec"]["podManagementPolicy"] = "Parallel".into();
-    set["status"]["readyReplicas"] = 3.into();
-    world.chart("statefulset.prodmq", &set);
-    world.chart("release", &release("6.18.2"));
-
-    let history = json!([{"revision": 1, "status": "deployed", "chart": "rabbitmq-6.18.2"}]);
-    world.respond("helm history *", 0, &history.to_string(), "");
-    deployed_with(&world, &json!({"fullnameOverride": "prodmq"}));
-    world
-}
-
-fn deployed_with(world: &World, values: &Value) {
-    world.respond_first("helm get values *", &values.to_string());
-}
 
 /// The values of each Helm revision that the run created.
 fn revisions(run: &Transcript) -> Vec<Value> {
@@ -62,16 +40,16 @@ fn assert_forced_without_helm(world: &World, reason: &str) {
 
 #[test]
 fn counts_the_restarts_after_the_force_boot() {
-    let run = stopped("stable").run(&[&FORCE[..], &["--dry-run"]].concat()).assert_exit(0);
+    let run = stopped_on_chart("stable").run(&[&FORCE[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(run.stderr.contains("about 330 s"), "{run}");
     assert!(run.stdout.contains("all brokers may restart, one at a time"), "{run}");
 }
 
 #[test]
 fn reuses_the_deployed_values_and_never_prints_them() {
-    let world = stopped("stable");
+    let world = stopped_on_chart("stable");
     let deployed = json!({"image": {"tag": "3.13.7"}, "unknown": "canary"});
-    deployed_with(&world, &deployed);
+    set_deployed_values(&world, &deployed);
 
     let plan = world.run(&[&FORCE[..], &["--dry-run", "-o", "json"]].concat()).assert_exit(0);
     let run = world.run(&[&FORCE[..], &["-vv"]].concat()).assert_exit(0);
@@ -86,12 +64,12 @@ fn reuses_the_deployed_values_and_never_prints_them() {
 
 #[test]
 fn uses_the_statefulset_if_helm_would_change_more() {
-    let world = stopped("stable");
+    let world = stopped_on_chart("stable");
     let live = manifest(&world);
     renders(&world, &live, &live.replace("/data", "/other"));
     assert_forced_without_helm(&world, "the chart has changed since it was deployed");
 
-    let world = stopped("stable");
+    let world = stopped_on_chart("stable");
     let older = live.replace("4.0.5", "3.13.7");
     renders(&world, &older, &older);
     assert_forced_without_helm(&world, "it would revert changes to the StatefulSet");
@@ -99,11 +77,11 @@ fn uses_the_statefulset_if_helm_would_change_more() {
 
 #[test]
 fn never_deploys_objects_from_forged_values() {
-    let world = stopped("bitnami");
-    deployed_with(&world, &json!({"extraDeploy": [{"kind": "RoleBinding"}]}));
+    let world = stopped_on_chart("bitnami");
+    set_deployed_values(&world, &json!({"extraDeploy": [{"kind": "RoleBinding"}]}));
     assert_forced_without_helm(&world, "`extraDeploy` differs from the profile");
 
-    let world = stopped("bitnami");
+    let world = stopped_on_chart("bitnami");
     let binding = "{kind: RoleBindingList, items: [{roleRef: {kind: Role, name: admin}}]}";
     let forged = format!("{}\n---\n{binding}\n", manifest(&world));
     renders(&world, &forged, &forged);
@@ -112,7 +90,7 @@ fn never_deploys_objects_from_forged_values() {
 
 #[test]
 fn finishes_without_helm_if_the_chart_changed_in_between() {
-    let world = stopped("bitnami");
+    let world = stopped_on_chart("bitnami");
     world.run_killed("kill/after", "helm upgrade * --timeout *", &FORCE);
     renders(&world, "", &manifest(&world));
 
@@ -128,7 +106,7 @@ fn its_revisions_go_through_the_gate() {
         (r#""mountPath""#, r#""subPath":"new","mountPath""#, "would start empty"),
         (r#""containers""#, r#""priorityClassName":"gone","containers""#, "would fail to start"),
     ] {
-        let world = stopped("bitnami");
+        let world = stopped_on_chart("bitnami");
         let live = manifest(&world);
         renders(&world, &live, &live);
         let forced = json!({"manifest": live.replace(old, new)}).to_string();
@@ -141,7 +119,7 @@ fn its_revisions_go_through_the_gate() {
 
 #[test]
 fn only_warns_of_an_object_that_was_already_missing() {
-    let world = stopped("bitnami");
+    let world = stopped_on_chart("bitnami");
     let set =
         manifest(&world).replace(r#""containers""#, r#""priorityClassName":"gone","containers""#);
     renders(&world, &set, &set);
@@ -153,8 +131,8 @@ fn only_warns_of_an_object_that_was_already_missing() {
 
 #[test]
 fn resets_the_force_boot_value_of_the_chart() {
-    let world = stopped("stable");
-    assert_snapshot!(abbreviate(&story(&world.run(&FORCE).assert_exit(0))), @r#"
+    let world = stopped_on_chart("stable");
+    assert_snapshot!(abbreviate(&recovery_summary(&world.run(&FORCE).assert_exit(0))), @r#"
     prodmq is back up.
     If nothing is missing, delete any copies of the old data in each pod:
         kubectl TARGET exec prodmq-2 --container rabbitmq -- sh -c 'rm -r /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
@@ -220,7 +198,7 @@ fn resets_the_force_boot_value_of_the_chart() {
 #[test]
 fn completes_an_interrupted_force_boot_by_chart() {
     World::after_each_kill(
-        || stopped("bitnami"),
+        || stopped_on_chart("bitnami"),
         &FORCE,
         |world| {
             let is_in_progress = !world.journal()["recovery"].is_null();
@@ -241,8 +219,8 @@ fn completes_an_interrupted_force_boot_by_chart() {
 /// A rollback would start the pods that mqctl holds back.
 #[test]
 fn removes_an_interrupted_revision() {
-    let world = stopped("bitnami");
-    let mut pending = release("16.0.16");
+    let world = stopped_on_chart("bitnami");
+    let mut pending = external_release("16.0.16");
     pending["status"] = "pending-upgrade".into();
     pending["revision"] = "7".into();
     world.object("release", &pending);
@@ -259,7 +237,7 @@ fn removes_an_interrupted_revision() {
 
 #[test]
 fn keeps_the_command_of_the_chart_after_a_force_boot() {
-    let world = stopped("bitnami");
+    let world = stopped_on_chart("bitnami");
     let args = FORCE.map(|word| if word == "chart" { "statefulset" } else { word });
     let run = world.run(&args).assert_exit(0);
     let forced = run.calls.iter().find(|call| call.stdin.contains("mqctl-forced")).unwrap();

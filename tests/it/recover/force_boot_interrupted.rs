@@ -3,12 +3,14 @@
 use insta::assert_snapshot;
 use serde_json::Value;
 
+use crate::fixtures::assertions::recovery_summary;
+use crate::fixtures::outages::{
+    RUNNING_VM, WAITING_VM, all_brokers_waiting, mnesia_probe, stopped_on_chart,
+};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::recover::evidence::{RUNS, WAITS, probe};
-use crate::recover::force_boot_by_chart::{self, stopped};
+use crate::recover::force_boot_by_chart;
 use crate::recover::resume::nothing_is_left;
-use crate::recover::{story, trap};
 
 const TOGETHER: [&str; 5] = ["recover", "prodmq", "--strategy", "together", "--yes"];
 const RECOVER: [&str; 8] = [
@@ -37,7 +39,7 @@ const FORCE: [&str; 8] = [
 fn all_stop_again(world: &World) {
     for pod in PODS {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
-        let probe = probe(pod, &PODS, &[], WAITS)
+        let probe = mnesia_probe(pod, &PODS, &[], WAITING_VM)
             .replace("1795337000 rabbit_serial", "1795341000 rabbit_serial");
         world.write(&format!("cluster/probe.{pod}"), &probe);
     }
@@ -46,7 +48,7 @@ fn all_stop_again(world: &World) {
 #[test]
 fn together_resets_the_force_boot_value_of_the_chart() {
     for moment in ["before", "after"] {
-        let world = stopped("bitnami");
+        let world = stopped_on_chart("bitnami");
         world.write(&format!("kill/{moment}"), "helm upgrade * --timeout *\n");
         assert_eq!(world.run_with_children(&force_boot_by_chart::FORCE).code, Some(128 + 9));
         all_stop_again(&world);
@@ -63,14 +65,14 @@ fn together_resets_the_force_boot_value_of_the_chart() {
 
 #[test]
 fn together_removes_the_forced_command_from_the_statefulset() {
-    let world = trap();
+    let world = all_brokers_waiting();
     world.write("kill/after", "kubectl * apply * <*OnDelete*\n");
     assert_eq!(world.run_with_children(&FORCE).code, Some(128 + 9));
     all_stop_again(&world);
     let left = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
     assert!(left.contains("mqctl-forced"), "{left}");
     let run = world.run(&TOGETHER).assert_exit(0);
-    let story = story(&run);
+    let story = recovery_summary(&run);
     let calls: Vec<&str> = story.lines().filter(|line| line.starts_with("kubectl ")).collect();
     assert_snapshot!(calls.join("\n"), @r#"
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
@@ -91,11 +93,11 @@ fn together_removes_the_forced_command_from_the_statefulset() {
 /// The broker has loaded its own data and is starting. Its files now look like the newest, so only
 /// the saved record reveals the force boot.
 fn forced_and_booting() -> World {
-    let world = trap();
+    let world = all_brokers_waiting();
     world.write("kill/after", "kubectl * apply * <*OnDelete*\n");
     assert_eq!(world.run_with_children(&FORCE).code, Some(128 + 9));
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(false)));
-    let alone = probe("prodmq-2", &["prodmq-2"], &[], WAITS)
+    let alone = mnesia_probe("prodmq-2", &["prodmq-2"], &[], WAITING_VM)
         .replace("1795337000 rabbit_serial", "1795341000 rabbit_serial");
     world.write("cluster/probe.prodmq-2", &alone);
     world
@@ -128,7 +130,7 @@ fn checks_the_evidence_before_forcing_another_broker() {
 fn another_strategy_replaces_a_completed_force_boot() {
     let world = forced_and_booting();
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
-    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], RUNS));
+    world.write("cluster/probe.prodmq-2", &mnesia_probe("prodmq-2", &PODS, &[], RUNNING_VM));
     let run = world.run(&TOGETHER).assert_exit(0);
     assert!(
         run.stderr.contains(

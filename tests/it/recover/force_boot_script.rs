@@ -8,9 +8,10 @@ use std::process::Command;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::outages::stopped_on_chart;
 use crate::harness::transcript::Transcript;
-use crate::recover::force_boot_by_chart::{FORCE, stopped};
-use crate::recover::stateful_set;
+use crate::recover::force_boot_by_chart::FORCE;
 
 const NODE: &str = "rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local";
 /// The parent of the data directories in this chart.
@@ -26,8 +27,8 @@ fn volume(node: &str) -> TempDir {
 
 /// Forces a boot with this method. The broker container has this command.
 fn forced(via: &str, words: &Value) -> Transcript {
-    let world = stopped("bitnami");
-    let mut set = stateful_set("OrderedReady", false);
+    let world = stopped_on_chart("bitnami");
+    let mut set = stateful_set_with_policy("OrderedReady", false);
     let broker = &mut set["spec"]["template"]["spec"]["containers"][0];
     words.as_object().unwrap().iter().for_each(|(key, value)| broker[key] = value.clone());
     world.object("statefulset.prodmq", &set);

@@ -3,39 +3,19 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::cli::prompts::{at_terminal, to_the_end};
+use crate::fixtures::brokers::with_pod_prefix;
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::{FORCE_BOOT, RECOVER_AUTO};
+use crate::fixtures::outages::{
+    RUNNING_VM, WAITING_VM, all_brokers_waiting, erase_volume, mnesia_probe, strand_pod,
+    two_brokers_given_up, two_nodes_lost,
+};
+use crate::fixtures::terminal::{at_terminal, read_until_exit};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::recover::evidence::{RUNS, WAITS, logged, probe};
 use crate::recover::resume::nothing_is_left;
-use crate::recover::{AUTO, blank, stateful_set, trap};
 
-const FORCE: [&str; 6] = ["force-boot", "prodmq", "--broker", "0", "--confirm", "prodmq"];
 const CONFIRMED: [&str; 6] = ["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"];
-
-fn strand(world: &World, pod: &str) {
-    let message =
-        "0/3 nodes are available: 3 node(s) didn't match PersistentVolume's node affinity.";
-    let condition = json!({"type": "PodScheduled", "status": "False", "message": message});
-    let mut object = objects::pod(pod, &json!({"conditions": [condition]}));
-    object["spec"]["initContainers"] = json!([{"name": "start-gate"}]);
-    world.object(&format!("pod.{pod}"), &object);
-}
-
-/// `prodmq-0` is running, and the other two have lost their nodes.
-pub fn two_nodes_lost() -> World {
-    let world = trap();
-    world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(true)));
-    world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], RUNS));
-    PODS[1..].iter().for_each(|pod| strand(&world, pod));
-    world
-}
-
-pub fn given_up() -> World {
-    let world = two_nodes_lost();
-    world.run(&FORCE).assert_exit(3);
-    world
-}
 
 fn has_all_claims(world: &World) -> bool {
     PODS.iter().all(|pod| world.path(&format!("cluster/persistentvolumeclaim.data-{pod}")).exists())
@@ -65,7 +45,7 @@ fn auto_leaves_the_decision_to_the_user() {
 #[test]
 fn serves_from_the_survivor_and_keeps_all_claims() {
     let world = two_nodes_lost();
-    assert_snapshot!(world.run(&FORCE).output(), @"
+    assert_snapshot!(world.run(&FORCE_BOOT).output(), @"
     $ mqctl force-boot prodmq --broker 0 --confirm prodmq   [exit 3]
     prodmq is serving clients, but not with all brokers:
       prodmq-1, prodmq-2: given up and held back
@@ -98,12 +78,12 @@ fn serves_from_the_survivor_and_keeps_all_claims() {
     ");
     assert!(has_all_claims(&world));
 
-    world.run(&FORCE).assert_exit(3).assert_unchanged();
+    world.run(&FORCE_BOOT).assert_exit(3).assert_unchanged();
 }
 
 #[test]
 fn no_command_releases_the_old_members() {
-    let world = given_up();
+    let world = two_brokers_given_up();
     for command in ["install", "upgrade", "restart", "stop", "delete", "abandon"] {
         let run = world.run(&[command, "prodmq", "--confirm", "prodmq"]).assert_exit(78);
         run.assert_unchanged();
@@ -114,7 +94,7 @@ fn no_command_releases_the_old_members() {
 
 #[test]
 fn renews_a_hold_that_was_lifted() {
-    let world = given_up();
+    let world = two_brokers_given_up();
     world.remove("cluster/configmap.prodmq-hold");
 
     world.run(&CONFIRMED).assert_exit(3);
@@ -123,7 +103,7 @@ fn renews_a_hold_that_was_lifted() {
 
 #[test]
 fn the_hold_outlives_the_journal() {
-    let world = given_up();
+    let world = two_brokers_given_up();
     world.remove("cluster/configmap.prodmq-mqctl-journal");
     assert_eq!(world.journal(), Value::Null);
 
@@ -136,20 +116,21 @@ fn the_hold_outlives_the_journal() {
 fn a_forged_journal_costs_no_running_broker() {
     let world = World::installed();
     for pod in PODS {
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], RUNS));
-        world.write(&format!("cluster/log.{pod}"), &logged(pod, "Server startup complete"));
+        world.write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, &PODS, &[], RUNNING_VM));
+        world
+            .write(&format!("cluster/log.{pod}"), &with_pod_prefix(pod, "Server startup complete"));
     }
     world.record_recovery("give-up");
     world.record("givenUp", &json!(PODS[1..]));
 
-    world.run(&AUTO).assert_exit(0);
+    world.run(&RECOVER_AUTO).assert_exit(0);
     assert!(has_all_claims(&world) && world.journal()["givenUp"].is_null());
 }
 
 #[test]
 fn goes_back_to_the_old_brokers_if_the_survivor_is_lost() {
-    let world = given_up();
-    strand(&world, "prodmq-0");
+    let world = two_brokers_given_up();
+    strand_pod(&world, "prodmq-0");
     let held = json!({"initContainerStatuses": [{"name": "start-gate", "state": {"running": {}}}]});
     for pod in &PODS[1..] {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &held));
@@ -163,7 +144,7 @@ fn goes_back_to_the_old_brokers_if_the_survivor_is_lost() {
 
 #[test]
 fn replacing_the_volumes_takes_its_own_confirmation() {
-    let world = given_up();
+    let world = two_brokers_given_up();
     let replace = ["recover", "prodmq", "--strategy", "replace"];
     assert_eq!(
         world.run(&CONFIRMED).assert_exit(78).hint(),
@@ -195,8 +176,8 @@ fn replacing_the_volumes_takes_its_own_confirmation() {
 
 #[test]
 fn finishes_after_each_kill_without_deleting_a_claim() {
-    World::after_each_kill_before_exit(3, two_nodes_lost, &FORCE, |world| {
-        world.run(&FORCE).assert_exit(3);
+    World::after_each_kill_before_exit(3, two_nodes_lost, &FORCE_BOOT, |world| {
+        world.run(&FORCE_BOOT).assert_exit(3);
         assert_eq!(world.journal()["recovery"]["isServing"], true);
         assert!(has_all_claims(world));
     });
@@ -205,9 +186,9 @@ fn finishes_after_each_kill_without_deleting_a_claim() {
 #[test]
 fn adds_a_gate_to_a_chart_without_one() {
     let world = two_nodes_lost();
-    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
+    world.object("statefulset.prodmq", &stateful_set_with_policy("OrderedReady", false));
 
-    let run = world.run(&FORCE).assert_exit(3);
+    let run = world.run(&FORCE_BOOT).assert_exit(3);
     let calls = run.plan_changes();
     let set = calls.iter().find(|call| call.fits("*--field-manager helm*")).unwrap().input();
     assert_eq!(set["spec"]["template"]["spec"]["initContainers"][0]["name"], "start-gate");
@@ -221,18 +202,18 @@ fn waiting_is_the_default_answer_and_shows_the_fix() {
     session.exp_string("No, continue without them").unwrap();
     session.send_line("").unwrap();
 
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     assert!(code == 0 && words.contains("bring the nodes back"), "{words}");
     assert_eq!(world.journal()["recovery"], Value::Null);
 }
 
 #[test]
 fn a_lossless_start_finishes_without_the_absent_broker() {
-    let world = trap();
-    strand(&world, "prodmq-0");
+    let world = all_brokers_waiting();
+    strand_pod(&world, "prodmq-0");
     world.remove("chart/pod.prodmq-0");
 
-    let run = world.run(&[&AUTO[..], &["-o", "json"]].concat()).assert_exit(3);
+    let run = world.run(&[&RECOVER_AUTO[..], &["-o", "json"]].concat()).assert_exit(3);
     assert!(run.json()["absent"]["prodmq-0"].is_string(), "{run}");
     nothing_is_left(&world);
 }
@@ -240,23 +221,26 @@ fn a_lossless_start_finishes_without_the_absent_broker() {
 #[test]
 fn suggests_a_rebuild_if_all_data_is_out_of_reach() {
     let world = two_nodes_lost();
-    strand(&world, "prodmq-0");
-    assert_eq!(world.run(&AUTO).assert_exit(78).hint_with("rebuild"), "mqctl rebuild prodmq");
+    strand_pod(&world, "prodmq-0");
+    assert_eq!(
+        world.run(&RECOVER_AUTO).assert_exit(78).hint_with("rebuild"),
+        "mqctl rebuild prodmq"
+    );
 }
 
 #[test]
 fn a_failed_safety_copy_takes_separate_consent() {
-    let world = trap();
+    let world = all_brokers_waiting();
     let failed = json!({"phase": "Failed", "message": "no room"});
     world.write("cluster/helper-status.0", &failed.to_string());
 
-    let run = world.run(&FORCE).assert_exit(1);
+    let run = world.run(&FORCE_BOOT).assert_exit(1);
     assert!(run.hint_with("--no-helper-pods").starts_with("mqctl force-boot prodmq"));
 
-    let mut session = at_terminal(&world, &FORCE);
+    let mut session = at_terminal(&world, &FORCE_BOOT);
     session.exp_string("Force the boot without one?").unwrap();
     session.send_line("y").unwrap();
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     assert!(code == 0 && words.contains("Skipped the safety copy"), "{words}");
 }
 
@@ -292,7 +276,7 @@ fn a_record_only_blocks_a_deploy_while_something_is_left_to_undo() {
 
 #[test]
 fn a_passing_error_costs_no_volume() {
-    let world = given_up();
+    let world = two_brokers_given_up();
     let mut claim = objects::claim("data-prodmq-1");
     claim["spec"]["volumeName"] = json!("old");
     world.object("persistentvolumeclaim.data-prodmq-1", &claim);
@@ -306,11 +290,11 @@ fn a_passing_error_costs_no_volume() {
 fn says_how_to_go_on_unless_the_old_members_are_known_to_be_forgotten() {
     let replace = ["recover", "prodmq", "--strategy", "replace", "--confirm", "prodmq"];
 
-    let world = given_up();
+    let world = two_brokers_given_up();
     world.refuse("*queues:list*", "timeout");
     assert_eq!(world.run(&replace).assert_exit(78).hint_with("doctor"), "mqctl doctor prodmq");
 
-    let world = given_up();
+    let world = two_brokers_given_up();
     let listed = json!({
         "brokers": ["rabbit@prodmq-0", "rabbit@prodmq-2"], "running": ["rabbit@prodmq-0"],
         "silent": [], "stoppedVhosts": [], "queues": [],
@@ -324,15 +308,15 @@ fn says_how_to_go_on_unless_the_old_members_are_known_to_be_forgotten() {
 /// Two of four volumes are blank, and the chart has no gate. `prodmq-1` outlived `prodmq-0`.
 #[test]
 fn is_offered_if_the_survivors_cannot_start_ahead_of_blank_brokers() {
-    let world = trap();
-    let mut set = stateful_set("Parallel", false);
+    let world = all_brokers_waiting();
+    let mut set = stateful_set_with_policy("Parallel", false);
     set["spec"]["replicas"] = json!(4);
     world.object("statefulset.prodmq", &set);
-    blank(&world, "prodmq-2");
+    erase_volume(&world, "prodmq-2");
 
     let fourth = "'rabbit@prodmq-3.prodmq-headless.rabbitmq.svc.cluster.local'";
-    let older = probe("prodmq-0", &PODS[..2], &[], WAITS);
-    let newer = probe("prodmq-1", &["prodmq-1"], &[("prodmq-0", 1_795_337_600)], WAITS);
+    let older = mnesia_probe("prodmq-0", &PODS[..2], &[], WAITING_VM);
+    let newer = mnesia_probe("prodmq-1", &["prodmq-1"], &[("prodmq-0", 1_795_337_600)], WAITING_VM);
     for (pod, probe) in PODS.iter().zip([older, newer]) {
         let with_four_members = probe
             .replace("'],[", &format!("',{fourth}],["))

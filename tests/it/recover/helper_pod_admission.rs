@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::outages::first_broker_waiting;
 use crate::harness::objects;
-use crate::recover::evidence::waiting;
 use crate::recover::helper_pods::made_by;
 
 /// Returns the user and group IDs that a helper pod requests.
@@ -22,16 +22,16 @@ fn ids(pod: &Value) -> Vec<String> {
 #[test]
 fn sets_no_user_if_the_platform_assigns_one() {
     let bare = json!({"spec": {"containers": [{"name": "rabbitmq"}]}});
-    let world = waiting();
+    let world = first_broker_waiting();
     assert_eq!(ids(&made_by(&world, &bare)), ["999", "999"], "the image's user elsewhere");
-    let world = waiting();
+    let world = first_broker_waiting();
     let range = json!({"openshift.io/sa.scc.uid-range": "1000500000/10000"});
     world.object(
         "namespace.rabbitmq",
         &json!({"kind": "Namespace", "metadata": {"name": "rabbitmq", "annotations": range}}),
     );
     assert_eq!(ids(&made_by(&world, &bare)), [""; 0]);
-    let world = waiting();
+    let world = first_broker_waiting();
     let mut pod = objects::pod("prodmq-0", &objects::running(false));
     pod["metadata"]["annotations"]["openshift.io/scc"] = "restricted-v2".into();
     world.object("pod.prodmq-0", &pod);
@@ -46,7 +46,8 @@ fn helper_pods_satisfy_quotas_and_policies() {
         "priorityClassName": "high", "serviceAccountName": "prodmq",
         "containers": [{"name": "rabbitmq", "resources": resources, "imagePullPolicy": "Always"}],
     });
-    let pod = made_by(&waiting(), &json!({"metadata": {"labels": labels}, "spec": spec}));
+    let pod =
+        made_by(&first_broker_waiting(), &json!({"metadata": {"labels": labels}, "spec": spec}));
     let found = &pod["metadata"]["labels"];
     assert_eq!(
         (&found["team"], &found["app.kubernetes.io/instance"]),
@@ -76,7 +77,7 @@ fn helper_pods_satisfy_quotas_and_policies() {
 
 #[test]
 fn helper_pods_of_a_deleted_release_follow_the_rendered_chart() {
-    let world = waiting();
+    let world = first_broker_waiting();
     world.remove("cluster/statefulset.prodmq");
     let mut set = objects::stateful_set(0, "");
     set["spec"]["template"]["spec"] = json!({

@@ -3,22 +3,23 @@
 
 use insta::assert_snapshot;
 
-use crate::cli::prompts::{at_terminal, to_the_end};
-use crate::recover::evidence::{RECOVER, waiting};
+use crate::fixtures::commands::COLLECT_EVIDENCE;
+use crate::fixtures::outages::{first_broker_waiting, ordered_deadlock};
+use crate::fixtures::terminal::{at_terminal, read_until_exit};
 
 #[test]
 fn the_refusal_names_the_command_that_was_typed() {
-    let run = waiting().run(&["force-boot", "prodmq"]).assert_exit(64);
+    let run = first_broker_waiting().run(&["force-boot", "prodmq"]).assert_exit(64);
     assert!(run.stderr.contains("error: `force-boot` needs confirmation"), "{run}");
 }
 
 #[test]
 fn helper_pods_need_consent() {
     for command in ["doctor", "status"] {
-        waiting().run(&[command, "prodmq", "--yes"]).assert_unchanged();
+        first_broker_waiting().run(&[command, "prodmq", "--yes"]).assert_unchanged();
     }
-    let world = waiting();
-    let run = world.run(&RECOVER[..3]).assert_exit(3);
+    let world = first_broker_waiting();
+    let run = world.run(&COLLECT_EVIDENCE[..3]).assert_exit(3);
     assert_eq!(run.changing_verbs(), ["apply"], "only the evidence is saved: {run}");
     assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --evidence-only   [exit 3]
@@ -37,7 +38,7 @@ fn helper_pods_need_consent() {
       not read      prodmq-2: not created yet; pass --yes to read its volume with a helper pod
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
     ");
-    let world = waiting();
+    let world = first_broker_waiting();
     let run = world.run(&["recover", "prodmq", "--strategy", "auto"]).assert_exit(64);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
@@ -58,7 +59,7 @@ fn helper_pods_need_consent() {
 fn a_dry_run_concludes_nothing_from_unread_volumes() {
     for command in ["recover prodmq --strategy auto", "force-boot prodmq --broker 0"] {
         let args: Vec<&str> = command.split(' ').chain(["--dry-run"]).collect();
-        let run = super::deadlock().run(&args).assert_exit(69);
+        let run = ordered_deadlock().run(&args).assert_exit(69);
         run.assert_unchanged();
 
         assert!(run.stderr.contains("prodmq-1, prodmq-2, which a dry run doesn't read"), "{run}");
@@ -70,9 +71,9 @@ fn a_dry_run_concludes_nothing_from_unread_volumes() {
 /// No pod has run since, and prodmq-0 would have joined a peer that served clients.
 #[test]
 fn saved_readings_spare_helper_pods() {
-    let world = waiting();
-    world.run(&RECOVER).assert_exit(0);
-    let run = world.run(&RECOVER[..3]).assert_exit(0);
+    let world = first_broker_waiting();
+    world.run(&COLLECT_EVIDENCE).assert_exit(0);
+    let run = world.run(&COLLECT_EVIDENCE[..3]).assert_exit(0);
     run.assert_unchanged();
     assert!(run.stdout.contains("prodmq-2 (certain)") && !run.stdout.contains("not read"), "{run}");
     assert!(!run.stdout.contains("read failed"), "{run}");
@@ -80,12 +81,12 @@ fn saved_readings_spare_helper_pods() {
 
 #[test]
 fn answering_no_creates_no_helper_pod() {
-    let world = waiting();
-    let mut session = at_terminal(&world, &RECOVER[..3]);
+    let world = first_broker_waiting();
+    let mut session = at_terminal(&world, &COLLECT_EVIDENCE[..3]);
     let plan = session.exp_string("Continue?").unwrap();
     assert!(plan.contains("Run 2 helper pods"), "{plan}");
     session.send_line("n").unwrap();
-    let (output, code) = to_the_end(session);
+    let (output, code) = read_until_exit(session);
     assert_eq!(code, 3, "{output}");
     assert!(
         output.contains("1 of 3 brokers read") && output.contains("prodmq-2 may be newer"),

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::commands::COLLECT_EVIDENCE;
+use crate::fixtures::outages::{all_brokers_waiting, first_broker_waiting, mnesia_probe};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::recover::evidence::{RECOVER, probe, waiting};
-use crate::recover::trap;
 
 /// Returns the helper pod for a volume whose pod has this spec.
 fn made_for(spec: &Value) -> Value {
-    made_by(&waiting(), &json!({"spec": spec}))
+    made_by(&first_broker_waiting(), &json!({"spec": spec}))
 }
 
 pub fn made_by(world: &World, template: &Value) -> Value {
@@ -22,7 +22,7 @@ pub fn made_by(world: &World, template: &Value) -> Value {
     set["spec"]["selector"] = json!({"matchLabels": {"app.kubernetes.io/instance": "prodmq"}});
     set["spec"]["template"] = template.clone();
     world.object("statefulset.prodmq", &set);
-    let run = world.run(&RECOVER).assert_exit(0);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     let pods: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     let mut pod = pods["items"][0].clone();
     pod["spec"]["containers"][0]["command"][4] = json!("(the probe)");
@@ -162,7 +162,7 @@ fn helper_pod_uses_the_broker_user_by_default() {
 
 #[test]
 fn names_missing_permissions_for_exec_and_pods() {
-    let world = waiting();
+    let world = first_broker_waiting();
     let forbidden = "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: User \"ci\" cannot create resource \"pods/exec\"";
     world.respond("kubectl * exec --stdin *", 1, "", forbidden);
     world.respond(
@@ -171,7 +171,7 @@ fn names_missing_permissions_for_exec_and_pods() {
         "",
         "Error from server (Forbidden): pods is forbidden: User \"ci\" cannot create resource \"pods\"",
     );
-    assert_snapshot!(world.run(&RECOVER).assert_exit(3).output(), @r#"
+    assert_snapshot!(world.run(&COLLECT_EVIDENCE).assert_exit(3).output(), @r#"
     $ mqctl recover prodmq --evidence-only --yes   [exit 3]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · 0 of 3 brokers read
 
@@ -194,10 +194,10 @@ fn names_missing_permissions_for_exec_and_pods() {
 
 #[test]
 fn reads_the_volume_of_a_hanging_pod() {
-    let world = waiting();
+    let world = first_broker_waiting();
     // `timeout` killed the probe in the container before it read anything.
     world.respond("kubectl * exec --stdin *", 124, "", "command terminated with exit code 124");
-    let run = world.run(&RECOVER).assert_exit(0);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     assert!(
         run.stdout.contains(
             "prodmq-mqctl-reader-0, prodmq-mqctl-reader-1, prodmq-mqctl-reader-2 (created to read"
@@ -206,15 +206,15 @@ fn reads_the_volume_of_a_hanging_pod() {
     );
     assert!(run.stdout.contains("prodmq-2 (certain)"), "{run}");
     // If the probe hangs after reading the files, its output so far still counts.
-    let world = waiting();
-    let files = probe("prodmq-0", &PODS, &[], "");
+    let world = first_broker_waiting();
+    let files = mnesia_probe("prodmq-0", &PODS, &[], "");
     world.respond(
         "kubectl * exec --stdin *",
         124,
         files.split("@@ peers").next().unwrap(),
         "command terminated with exit code 124",
     );
-    let run = world.run(&RECOVER).assert_exit(0);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     assert!(
         !run.stdout.contains("mqctl-reader-0") && run.stdout.contains("prodmq-2 (certain)"),
         "{run}"
@@ -223,9 +223,9 @@ fn reads_the_volume_of_a_hanging_pod() {
 
 #[test]
 fn treats_a_lost_volume_as_empty() {
-    let world = waiting();
+    let world = first_broker_waiting();
     world.remove("cluster/persistentvolumeclaim.data-prodmq-2");
-    assert_snapshot!(world.run(&RECOVER).assert_exit(0).stdout, @"
+    assert_snapshot!(world.run(&COLLECT_EVIDENCE).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
       prodmq-0 ──► prodmq-1
@@ -242,7 +242,7 @@ fn treats_a_lost_volume_as_empty() {
       helper pods   prodmq-mqctl-reader-1 (created to read volumes, then deleted)
       blank         prodmq-2 has an empty volume; prodmq-0, prodmq-1 still list it as a member
     ");
-    let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).assert_exit(0);
+    let run = world.run(&[&COLLECT_EVIDENCE[..3], &["--no-helper-pods"]].concat()).assert_exit(0);
     assert!(
         run.stdout.contains("blank         prodmq-2"),
         "that needs no helper pod to be seen: {run}"
@@ -251,23 +251,27 @@ fn treats_a_lost_volume_as_empty() {
 
 #[test]
 fn removes_old_helper_pods_first() {
-    let world = waiting();
+    let world = first_broker_waiting();
     world.write("kill/after", "kubectl*create --*<*-mqctl-reader-*\n");
-    assert_eq!(world.run(&RECOVER).code, None);
+    assert_eq!(world.run(&COLLECT_EVIDENCE).code, None);
     assert!(world.path("cluster/pod.prodmq-mqctl-reader-1").is_file());
-    let run = world.run(&RECOVER).assert_exit(0);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["delete", "create", "delete", "apply"], "{run}");
     assert!(!world.path("cluster/pod.prodmq-mqctl-reader-1").exists());
 }
 
 #[test]
 fn removes_helper_pods_after_an_interruption() {
-    let world = waiting();
+    let world = first_broker_waiting();
     // They print nothing and never exit, so mqctl is still waiting when the signal arrives.
     world.respond("kubectl * logs *reader*", 0, "", "");
     world.respond("*get*json pod/prodmq-mqctl-reader-*", 0, "{\"items\":[]}", "");
-    let mut child =
-        world.command(&RECOVER).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child = world
+        .command(&COLLECT_EVIDENCE)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
     let made = world.path("cluster/pod.prodmq-mqctl-reader-2");
     let limit = Instant::now() + Duration::from_secs(20);
     while !made.is_file() && Instant::now() < limit {
@@ -282,8 +286,8 @@ fn removes_helper_pods_after_an_interruption() {
 
 #[test]
 fn reports_unread_volumes_without_helper_pods() {
-    let world = waiting();
-    let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).assert_exit(3);
+    let world = first_broker_waiting();
+    let run = world.run(&[&COLLECT_EVIDENCE[..3], &["--no-helper-pods"]].concat()).assert_exit(3);
     assert_eq!(run.changing_verbs(), ["apply"], "what was read is kept: {run}");
     assert!(run.stdout.contains("not read      prodmq-1: not created yet\n"), "{run}");
 }
@@ -291,8 +295,8 @@ fn reports_unread_volumes_without_helper_pods() {
 /// Evidence saved from an earlier stop says nothing about this one, in which no broker can be read.
 #[test]
 fn ignores_saved_evidence_of_an_earlier_outage() {
-    let world = waiting();
-    world.run(&RECOVER).assert_exit(0);
+    let world = first_broker_waiting();
+    world.run(&COLLECT_EVIDENCE).assert_exit(0);
     PODS.iter()
         .for_each(|pod| drop(std::fs::remove_file(world.path(&format!("cluster/pod.{pod}")))));
     let run = world
@@ -307,7 +311,9 @@ fn ignores_saved_evidence_of_an_earlier_outage() {
 
 #[test]
 fn dry_run_creates_no_pod_and_saves_nothing() {
-    let run = waiting().run(&[&RECOVER[..3], &["--dry-run"]].concat()).assert_exit(3);
+    let run = first_broker_waiting()
+        .run(&[&COLLECT_EVIDENCE[..3], &["--dry-run"]].concat())
+        .assert_exit(3);
     run.assert_unchanged();
     assert!(
         run.stderr.contains("Skipped because of --dry-run: Write ConfigMap prodmq-mqctl-evidence"),
@@ -317,10 +323,10 @@ fn dry_run_creates_no_pod_and_saves_nothing() {
 
 #[test]
 fn reads_a_pod_at_the_start_gate() {
-    let world = waiting();
+    let world = first_broker_waiting();
     let gate = json!({"initContainerStatuses": [{"name": "start-gate", "state": {"running": {}}}]});
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &gate));
-    let run = world.run(&RECOVER).assert_exit(0);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     assert!(run.to_string().contains("exec --stdin prodmq-1 --container start-gate"), "{run}");
     assert!(
         run.stdout.contains("prodmq-mqctl-reader-2 (created")
@@ -347,10 +353,10 @@ fn claimed(world: &World, pod: &str, mode: &str) {
 
 #[test]
 fn reads_a_volume_on_the_node_of_its_pod() {
-    let world = waiting();
+    let world = first_broker_waiting();
     PODS[1..].iter().for_each(|pod| placed(&world, pod, "machine-b"));
     claimed(&world, "prodmq-2", "ReadWriteMany");
-    let run = world.run(&RECOVER).assert_exit(0);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(0);
     let pods: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     let machines = [0, 1].map(|n| pods["items"][n]["spec"]["nodeName"].clone());
     assert_eq!(machines, [json!("machine-b"), Value::Null], "{run}");
@@ -358,10 +364,10 @@ fn reads_a_volume_on_the_node_of_its_pod() {
 
 #[test]
 fn reports_a_volume_that_only_its_pod_can_mount() {
-    let world = waiting();
+    let world = first_broker_waiting();
     placed(&world, "prodmq-1", "machine-b");
     claimed(&world, "prodmq-1", "ReadWriteOncePod");
-    let run = world.run(&RECOVER).assert_exit(3);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(3);
     assert!(!run.to_string().contains("mqctl-reader-1 on"), "{run}");
     let why = "prodmq-1: crashed: Error, exit code 1, 4 restarts; data-prodmq-1 is ReadWriteOncePod: only prodmq-1 can mount it";
     assert!(run.stdout.contains(why), "{run}");
@@ -369,13 +375,13 @@ fn reports_a_volume_that_only_its_pod_can_mount() {
 
 #[test]
 fn reports_a_node_without_room_for_a_helper_pod() {
-    let world = waiting();
+    let world = first_broker_waiting();
     placed(&world, "prodmq-1", "machine-b");
     let status = json!({"phase": "Failed", "reason": "OutOfmemory", "message": "Pod was rejected: Node didn't have enough resource: memory"});
     world.object("helper-status.1", &status);
     world.object("helper-status.2", &status);
     world.respond("*logs*mqctl/reader=*", 0, "", "");
-    let run = world.run(&RECOVER).assert_exit(3);
+    let run = world.run(&COLLECT_EVIDENCE).assert_exit(3);
     assert!(
         run.stdout.contains("helper pod `prodmq-mqctl-reader-1` did not run: Pod was rejected"),
         "{run}"
@@ -386,7 +392,7 @@ const FORCED: [&str; 6] = ["force-boot", "prodmq", "--broker", "prodmq-2", "--co
 
 /// All pods are waiting on the same node.
 fn on_one_machine() -> World {
-    let world = trap();
+    let world = all_brokers_waiting();
     for pod in PODS {
         let mut object = objects::pod(pod, &objects::running(false));
         object["spec"]["nodeName"] = "machine-b".into();

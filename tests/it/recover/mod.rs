@@ -28,98 +28,21 @@ mod strategies;
 mod together;
 
 use insta::assert_snapshot;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use crate::fixtures::assertions::recovery_summary;
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{
+    all_brokers_waiting, erase_volume, ordered_deadlock, switch_to_khepri,
+};
 use crate::harness::abbreviations::abbreviate;
-use crate::harness::objects::{self, PODS};
-use crate::harness::transcript::Transcript;
+use crate::harness::objects::PODS;
 use crate::harness::world::World;
-use crate::recover::evidence::{WAITS, logged, probe, waiting};
-
-pub const AUTO: [&str; 5] = ["recover", "prodmq", "--strategy", "auto", "--yes"];
-
-/// Returns the StatefulSet of the built-in chart or of a chart with ordered pods.
-pub fn stateful_set(policy: &str, gate: bool) -> Value {
-    let gate = if gate { json!([{"name": "start-gate"}]) } else { json!([]) };
-    let mount = json!({"name": "data", "mountPath": "/var/lib/rabbitmq"});
-    // Each chart names its claim template differently, so this volume doesn't use one.
-    let volume = json!({"name": "data", "hostPath": {"path": "/data"}});
-    json!({
-        "apiVersion": "apps/v1", "kind": "StatefulSet",
-        "metadata": {"annotations": {"mqctl/values": "d"}, "generation": 1, "name": "prodmq", "uid": "u7"},
-        "spec": {
-            "podManagementPolicy": policy, "replicas": 3,
-            "template": {"spec": {"containers": [{"name": "rabbitmq", "image": "rabbitmq:4.0.5-management", "volumeMounts": [mount]}], "initContainers": gate, "volumes": [volume]}},
-            "updateStrategy": {"type": "RollingUpdate"},
-        },
-        "status": {"observedGeneration": 1, "updatedReplicas": 3, "readyReplicas": 0},
-    })
-}
-
-/// All pods are waiting. `prodmq-0` stopped first, and the others stopped together later.
-pub fn trap() -> World {
-    let world = waiting();
-    world.object("statefulset.prodmq", &stateful_set("Parallel", true));
-    let gone = [("prodmq-0", 1_795_337_600)];
-    for pod in &PODS[1..] {
-        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS[1..], &gone, WAITS));
-        let waits = "2026-11-22 08:57:48.000000+00:00 [info] <0.1.0> Waiting for Mnesia tables for 30000 ms, 9 retries left";
-        world.write(&format!("cluster/log.{pod}"), &logged(pod, waits));
-    }
-    world
-}
-
-/// Only `prodmq-0` exists, and it's waiting. All brokers were killed at the same time.
-pub fn deadlock() -> World {
-    let world = waiting();
-    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
-    for pod in PODS {
-        world.write(
-            &format!("cluster/probe.{pod}"),
-            &probe(pod, &PODS, &[], if pod == PODS[0] { WAITS } else { "" }),
-        );
-    }
-    world
-}
-
-/// Replaces the Mnesia files with Khepri's feature flags.
-pub fn khepri(world: &World, pod: &str) {
-    let file = format!("cluster/probe.{pod}");
-    let text = std::fs::read_to_string(world.path(&file)).unwrap();
-    let text = text.replace("[quorum_queue,", "[khepri_db,").replace("1795337000 schema.DAT\n", "");
-    world.write(&file, &text);
-}
-
-pub fn blank(world: &World, pod: &str) {
-    world.write(
-        &format!("cluster/probe.{pod}"),
-        &format!("\n@@ id\npod={pod} node= now=1795345200\n@@ times\n\n@@ end\n"),
-    );
-}
-
-/// Returns the output that follows the evidence, plus one line per cluster change, excluding the
-/// Lease.
-pub fn story(run: &Transcript) -> String {
-    let openings = ["Recovery strategies", "test / rabbitmq / prodmq     Recovery: ", "error: "];
-    let told =
-        run.stderr.lines().skip_while(|line| !openings.iter().any(|it| line.starts_with(it)));
-    let mut lines: Vec<String> = run.stdout.lines().chain(told).map(str::to_owned).collect();
-    for call in run.plan_changes() {
-        let text = call.to_string().replace(" --context test --namespace rabbitmq ", " TARGET ");
-        let line = text
-            .lines()
-            .map(|line| line.trim_start_matches([' ', '<']))
-            .collect::<Vec<_>>()
-            .join(" ");
-        lines.push(line);
-    }
-    lines.join("\n")
-}
 
 #[test]
 fn starts_the_newest_brokers_first_after_a_tie() {
-    assert_snapshot!(story(&trap().run(&AUTO).assert_exit(0)), @r#"
+    assert_snapshot!(recovery_summary(&all_brokers_waiting().run(&RECOVER_AUTO).assert_exit(0)), @r#"
     prodmq is back up.
     Recovery strategies
       1   start prodmq-1 and prodmq-2 first, then the others   loses nothing stored on prodmq-1   about 60 s   recommended
@@ -156,7 +79,7 @@ fn starts_the_newest_brokers_first_after_a_tie() {
 
 #[test]
 fn recreates_an_ordered_statefulset_as_parallel() {
-    assert_snapshot!(abbreviate(&story(&deadlock().run(&AUTO).assert_exit(0))), @r#"
+    assert_snapshot!(abbreviate(&recovery_summary(&ordered_deadlock().run(&RECOVER_AUTO).assert_exit(0))), @r#"
     prodmq is back up.
     Recovery strategies
       1   start all brokers together   loses nothing   about 30 s   recommended
@@ -181,9 +104,9 @@ fn recreates_an_ordered_statefulset_as_parallel() {
 
 #[test]
 fn resolves_a_khepri_deadlock() {
-    let world = deadlock();
-    PODS.iter().for_each(|pod| khepri(&world, pod));
-    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
+    let world = ordered_deadlock();
+    PODS.iter().for_each(|pod| switch_to_khepri(&world, pod));
+    assert_snapshot!(abbreviate(&recovery_summary(&world.run(&RECOVER_AUTO).assert_exit(0))), @r#"
     prodmq is back up.
     Recovery strategies
       1   start all brokers together   loses nothing   about 30 s   recommended
@@ -208,10 +131,10 @@ fn resolves_a_khepri_deadlock() {
 
 #[test]
 fn holds_back_the_oldest_broker_without_a_start_gate() {
-    let world = trap();
-    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
-    let run = world.run(&AUTO).assert_exit(0);
-    assert_snapshot!(abbreviate(&story(&run)), @r#"
+    let world = all_brokers_waiting();
+    world.object("statefulset.prodmq", &stateful_set_with_policy("OrderedReady", false));
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
+    assert_snapshot!(abbreviate(&recovery_summary(&run)), @r#"
     prodmq is back up.
     (the strategies if prodmq-1 and prodmq-2 tie)
 
@@ -245,15 +168,15 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
 
 #[test]
 fn forgets_a_lost_member_only_after_typed_consent() {
-    let world = trap();
-    blank(&world, "prodmq-1");
-    let run = world.run(&AUTO).assert_exit(64);
+    let world = all_brokers_waiting();
+    erase_volume(&world, "prodmq-1");
+    let run = world.run(&RECOVER_AUTO).assert_exit(64);
     assert_eq!(
         run.changing_verbs(),
         ["apply"],
         "the evidence is kept, and nothing else done: {run}"
     );
-    assert_snapshot!(story(&run), @r#"
+    assert_snapshot!(recovery_summary(&run), @r#"
     Recovery strategies
       1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues on prodmq-1 and their messages, plus anything stored only there   about 90 s   recommended
 
@@ -281,7 +204,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     let run = world
         .run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"])
         .assert_exit(0);
-    assert_snapshot!(abbreviate(&story(&run)), @r#"
+    assert_snapshot!(abbreviate(&recovery_summary(&run)), @r#"
     prodmq is back up.
     Recovery strategies
       1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues on prodmq-1 and their messages, plus anything stored only there   about 90 s   recommended
@@ -336,9 +259,9 @@ const STANDALONE: [&str; 6] =
     ["recover", "prodmq", "--strategy", "khepri-standalone", "--confirm", "prodmq"];
 
 fn with_one_khepri_volume() -> World {
-    let world = trap();
-    PODS[..2].iter().for_each(|pod| blank(&world, pod));
-    khepri(&world, "prodmq-2");
+    let world = all_brokers_waiting();
+    PODS[..2].iter().for_each(|pod| erase_volume(&world, pod));
+    switch_to_khepri(&world, "prodmq-2");
     world
 }
 
@@ -380,7 +303,7 @@ fn starts_the_only_khepri_volume_alone() {
     let run = world
         .run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"])
         .assert_exit(0);
-    assert_snapshot!(abbreviate(&story(&run)), @r#"
+    assert_snapshot!(abbreviate(&recovery_summary(&run)), @r#"
     prodmq is back up.
     Recovery strategies
       1   continue with prodmq-2 alone, then let prodmq-0 and prodmq-1 rejoin   classic queues on prodmq-0, prodmq-1 come back empty; anything stored only there is lost   about 90 s   recommended

@@ -2,16 +2,18 @@
 
 use insta::assert_snapshot;
 
-use crate::charts::external::speak;
+use crate::fixtures::assertions::recovery_summary;
+use crate::fixtures::charts::use_external_chart;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{all_brokers_waiting, erase_volume, ordered_deadlock};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
 use crate::harness::world::World;
-use crate::recover::{AUTO, blank, deadlock, story, trap};
 
 #[test]
 fn rejects_strategies_that_contradict_the_evidence() {
     for strategy in ["together", "forget", "khepri-standalone", "force-boot", "repair"] {
-        let world = trap();
+        let world = all_brokers_waiting();
         let run = world
             .run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"])
             .assert_exit(78);
@@ -29,8 +31,8 @@ fn rejects_strategies_that_contradict_the_evidence() {
 
 #[test]
 fn suggests_a_purge_if_no_strategy_is_possible() {
-    let world = trap();
-    PODS.iter().for_each(|pod| blank(&world, pod));
+    let world = all_brokers_waiting();
+    PODS.iter().for_each(|pod| erase_volume(&world, pod));
     let told = |args: &[&str]| {
         let run = world.run(args).assert_exit(78);
         run.stderr
@@ -40,7 +42,7 @@ fn suggests_a_purge_if_no_strategy_is_possible() {
             .join("\n")
     };
     let forced = ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq"];
-    assert_snapshot!([told(&AUTO), told(&forced)].join("\n"), @"
+    assert_snapshot!([told(&RECOVER_AUTO), told(&forced)].join("\n"), @"
     error: no recovery strategy is possible: no volume contains data, so there is nothing to recover; nothing was changed
     hint: mqctl rebuild prodmq
           # last resort: loses all messages, and imports the last saved definitions
@@ -52,8 +54,8 @@ fn suggests_a_purge_if_no_strategy_is_possible() {
 
 #[test]
 fn suggests_no_purge_if_a_volume_is_unread() {
-    let world = trap();
-    PODS[1..].iter().for_each(|pod| blank(&world, pod));
+    let world = all_brokers_waiting();
+    PODS[1..].iter().for_each(|pod| erase_volume(&world, pod));
     world.respond("*exec*prodmq-0*", 1, "", "error: unable to upgrade connection");
     world.respond(
         "*create --*<*-mqctl-reader-*",
@@ -61,16 +63,16 @@ fn suggests_no_purge_if_a_volume_is_unread() {
         "",
         "Error from server (Forbidden): pods is forbidden",
     );
-    let run = world.run(&AUTO).assert_exit(78);
+    let run = world.run(&RECOVER_AUTO).assert_exit(78);
     assert!(run.stderr.contains("none of the readable volumes contain data"), "{run}");
     assert!(!run.stderr.contains("--purge") && !run.stderr.contains("mqctl rebuild"), "{run}");
 }
 
 #[test]
 fn lists_strategies_without_a_terminal() {
-    let run = trap().run(&["recover", "prodmq"]).assert_exit(64);
+    let run = all_brokers_waiting().run(&["recover", "prodmq"]).assert_exit(64);
     assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept: {run}");
-    assert_snapshot!(abbreviate(&story(&run)), @r#"
+    assert_snapshot!(abbreviate(&recovery_summary(&run)), @r#"
     (the strategies if prodmq-1 and prodmq-2 tie)
 
        0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
@@ -82,7 +84,7 @@ fn lists_strategies_without_a_terminal() {
 
 #[test]
 fn dry_run_changes_nothing() {
-    let run = trap().run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
+    let run = all_brokers_waiting().run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     Recovery: start the newest broker first
@@ -97,10 +99,10 @@ fn dry_run_changes_nothing() {
 
 #[test]
 fn plan_note_and_dialog_contain_no_secrets() {
-    let world = trap();
+    let world = all_brokers_waiting();
     let script =
         world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run", "-v"]).assert_exit(0);
-    let run = world.run(&[&AUTO[..], &["-vv"]].concat()).assert_exit(0);
+    let run = world.run(&[&RECOVER_AUTO[..], &["-vv"]].concat()).assert_exit(0);
     for text in [script.to_string(), run.stdout.clone(), run.stderr.clone()] {
         for canary in [COOKIE, PASSWORD, &objects::base64(COOKIE), &objects::base64(PASSWORD)] {
             assert!(!text.contains(canary), "{text}");
@@ -110,10 +112,10 @@ fn plan_note_and_dialog_contain_no_secrets() {
 
 #[test]
 fn names_missing_permissions() {
-    let world = trap();
+    let world = all_brokers_waiting();
     let denied = r#"{"spec":{"resourceAttributes":{"verb":"delete","resource":"statefulsets"}},"status":{"allowed":false}}"#;
     world.respond("*create*SelfSubjectAccessReview*", 0, denied, "");
-    let run = world.run(&AUTO).assert_exit(77);
+    let run = world.run(&RECOVER_AUTO).assert_exit(77);
     run.assert_unchanged();
     assert!(run.stderr.contains("delete statefulsets"), "{run}");
 }
@@ -125,19 +127,19 @@ fn rejects_a_release_without_a_statefulset() {
         world.remove("cluster/statefulset.prodmq");
         PODS.iter()
             .for_each(|pod| drop(std::fs::remove_file(world.path(&format!("cluster/pod.{pod}")))));
-        let run = world.run(&AUTO).assert_exit(78);
+        let run = world.run(&RECOVER_AUTO).assert_exit(78);
         run.stderr
             .lines()
             .skip_while(|line| !line.starts_with("error: "))
             .collect::<Vec<_>>()
             .join("\n")
     };
-    assert_snapshot!(without_set(deadlock()), @"
+    assert_snapshot!(without_set(ordered_deadlock()), @"
     error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy; nothing was changed
     hint: mqctl install prodmq
           # creates it and starts all brokers together
     ");
-    assert_snapshot!(without_set(trap()), @r"
+    assert_snapshot!(without_set(all_brokers_waiting()), @r"
     error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy; installing would start all brokers together, which is unsafe: it would load prodmq-0's copy and lose queues and users created after it stopped; nothing was changed
     hint: printf '%s\n' prodmq-0 prodmq-1 prodmq-2 | kubectl --context test --namespace rabbitmq create configmap prodmq-hold --from-file=pods=/dev/stdin
           # holds all brokers back
@@ -146,8 +148,8 @@ fn rejects_a_release_without_a_statefulset() {
           mqctl recover prodmq
           # starts the newest first
     ");
-    let other = trap();
-    speak(&other, "bitnami", "");
+    let other = all_brokers_waiting();
+    use_external_chart(&other, "bitnami", "");
     assert_snapshot!(without_set(other), @"
     error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy; installing would start all brokers together, which is unsafe: it would load prodmq-0's copy and lose queues and users created after it stopped; nothing was changed
     hint: values: {podManagementPolicy: OrderedReady}   # set this in the profile so that only prodmq-0 starts

@@ -2,11 +2,12 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::assertions::recovery_summary;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{all_brokers_waiting, stopped_on_chart, two_nodes_lost};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::recover::give_up::two_nodes_lost;
 use crate::recover::repair::refused_step;
-use crate::recover::{AUTO, force_boot_by_chart, story, trap};
 
 fn partition(ordinal: usize) -> Value {
     json!({"type": "RollingUpdate", "rollingUpdate": {"partition": ordinal}})
@@ -39,7 +40,7 @@ fn force_boot_stays_out_of_the_pod_template() {
     for (method, strategy) in
         [("chart", partition(2)), ("statefulset", json!({"type": "OnDelete"}))]
     {
-        let world = paused(force_boot_by_chart::stopped("stable"), strategy);
+        let world = paused(stopped_on_chart("stable"), strategy);
         let force = ["force-boot", "prodmq", "--broker", "2", "--method", method, "--dry-run"];
 
         let run = world.run(&force).assert_exit(0);
@@ -51,8 +52,8 @@ fn force_boot_stays_out_of_the_pod_template() {
 #[test]
 fn recreates_the_statefulset_only_if_a_pod_would_go_back() {
     for (ordinal, is_recreated) in [(2, false), (3, true)] {
-        let world = paused(trap(), partition(ordinal));
-        let story = story(&world.run(&AUTO).assert_exit(0));
+        let world = paused(all_brokers_waiting(), partition(ordinal));
+        let story = recovery_summary(&world.run(&RECOVER_AUTO).assert_exit(0));
 
         let (before, _) = story.split_once("pod/prodmq-0").expect(&story);
         assert_eq!(before.contains("--cascade=orphan"), is_recreated, "{story}");
@@ -64,7 +65,8 @@ fn recreates_the_statefulset_only_if_a_pod_would_go_back() {
 
 #[test]
 fn a_repair_reaches_the_pods_below_the_partition() {
-    let story = story(&paused(refused_step(), partition(2)).run(&AUTO).assert_exit(0));
+    let story =
+        recovery_summary(&paused(refused_step(), partition(2)).run(&RECOVER_AUTO).assert_exit(0));
     assert!(story.contains("--cascade=orphan"), "{story}");
 }
 

@@ -5,38 +5,42 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use stand_in::Call;
 
-use crate::charts::external::{locked, release};
+use crate::fixtures::charts::external_release;
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{
+    RUNNING_VM, all_brokers_waiting, deadlock_on_chart, majority_lost, mnesia_probe,
+    one_volume_lost, ordered_deadlock, stopped_on_chart,
+};
 use crate::harness::objects::PODS;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::recover::evidence::{RUNS, probe};
-use crate::recover::force_boot_by_chart::{FORCE, stopped};
-use crate::recover::prompts::{majority_lost, one_volume_lost};
+use crate::recover::force_boot_by_chart::FORCE;
 use crate::recover::repair::refused_step;
 use crate::recover::resume::serves;
-use crate::recover::{AUTO, deadlock, stateful_set, trap};
 
 const FORGET: [&str; 5] = ["recover", "prodmq", "--strategy", "auto", "--confirm"];
 const REVIEW: &str = "SelfSubjectAccessReview";
 
 fn by_ordinals() -> World {
-    let world = trap();
-    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
+    let world = all_brokers_waiting();
+    world.object("statefulset.prodmq", &stateful_set_with_policy("OrderedReady", false));
     world
 }
 
 /// `prodmq-1` has lost its volume and started as a separate cluster.
 pub fn stranger() -> World {
-    let world = trap();
+    let world = all_brokers_waiting();
     let all = PODS.map(|pod| format!("'rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local'"));
-    let alone = probe("prodmq-1", &PODS[1..2], &[], RUNS).replace(&all.join(","), &all[1]);
+    let alone =
+        mnesia_probe("prodmq-1", &PODS[1..2], &[], RUNNING_VM).replace(&all.join(","), &all[1]);
     world.write("cluster/probe.prodmq-1", &alone);
     world
 }
 
 fn cut_short() -> World {
-    let world = stopped("bitnami");
-    let mut pending = release("16.0.16");
+    let world = stopped_on_chart("bitnami");
+    let mut pending = external_release("16.0.16");
     pending["status"] = "pending-upgrade".into();
     world.object("release", &pending);
     world
@@ -44,7 +48,7 @@ fn cut_short() -> World {
 
 /// A chart-based force boot was killed before Helm reset the value.
 fn switched_on() -> World {
-    let world = stopped("bitnami");
+    let world = stopped_on_chart("bitnami");
     world.write("kill/before", "helm upgrade * --timeout *\n");
     assert_eq!(world.run_with_children(&FORCE).code, Some(128 + 9));
     serves(&world);
@@ -57,12 +61,17 @@ fn runs() -> Vec<Transcript> {
     let force = |via| {
         ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq", "--method", via]
     };
-    let mut runs: Vec<Transcript> =
-        [trap(), by_ordinals(), deadlock(), locked("stable", ""), refused_step()]
-            .map(|w| w.run(&AUTO))
-            .into();
+    let mut runs: Vec<Transcript> = [
+        all_brokers_waiting(),
+        by_ordinals(),
+        ordered_deadlock(),
+        deadlock_on_chart("stable", ""),
+        refused_step(),
+    ]
+    .map(|w| w.run(&RECOVER_AUTO))
+    .into();
     runs.extend([one_volume_lost(), stranger(), majority_lost()].map(|world| world.run(&forget)));
-    runs.extend(["live", "file", "statefulset"].map(|via| trap().run(&force(via))));
+    runs.extend(["live", "file", "statefulset"].map(|via| all_brokers_waiting().run(&force(via))));
     runs.push(cut_short().run(&FORCE));
     runs.into_iter().map(|run| run.assert_exit(0)).collect()
 }
@@ -169,7 +178,7 @@ fn checks_required_permissions_first() {
     type Case = (World, &'static str, &'static str);
     let cases: [Case; 4] = [
         (switched_on(), "create", "serviceaccounts"),
-        (locked("stable", ""), "patch", "services"),
+        (deadlock_on_chart("stable", ""), "patch", "services"),
         (stranger(), "delete", "persistentvolumeclaims"),
         (by_ordinals(), "watch", "statefulsets"),
     ];
@@ -200,8 +209,8 @@ fn does_not_check_other_permissions() {
     for (verb, resource) in
         [("patch", "services"), ("delete", "persistentvolumeclaims"), ("watch", "statefulsets")]
     {
-        let world = trap();
+        let world = all_brokers_waiting();
         denied(&world, verb, resource);
-        world.run(&AUTO).assert_exit(0);
+        world.run(&RECOVER_AUTO).assert_exit(0);
     }
 }

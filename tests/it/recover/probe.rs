@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use crate::recover::deadlock;
+use crate::fixtures::outages::ordered_deadlock;
 
 const PROBE: &str = include_str!("../../../src/diagnosis/outage/evidence/probe.sh");
 
@@ -125,7 +125,7 @@ fn never_gives_up_a_volume_read_at_the_wrong_path() {
 }
 
 fn not_given_up(node: &str, elsewhere: &str, why: &str) {
-    let world = deadlock();
+    let world = ordered_deadlock();
     let read = format!(
         "\n@@ id\npod=prodmq-1 node={node} now=1795345200\n@@ elsewhere\n{elsewhere}\n@@ times\n\n@@ end\n"
     );

@@ -3,13 +3,14 @@
 use rexpect::ReadUntil;
 use rexpect::session::{PtySession, spawn_command};
 
-use crate::cli::prompts::{PATIENCE_MS, at_terminal, to_the_end};
-use crate::harness::objects::PODS;
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::outages::{
+    all_brokers_waiting, first_broker_waiting, majority_lost, one_volume_lost, ordered_deadlock,
+};
+use crate::fixtures::terminal::{PROMPT_TIMEOUT_MS, at_terminal, read_until_exit};
 use crate::harness::world::{PROFILE, World};
-use crate::recover::evidence::waiting;
 use crate::recover::repair::refused_step;
 use crate::recover::resume::nothing_is_left;
-use crate::recover::{blank, deadlock, khepri, stateful_set, trap};
 
 const CHOICE: &str = "Choose a recovery";
 const CONSENT: &str = "Continue?";
@@ -56,26 +57,13 @@ fn answered(
     choose(&mut session, item);
     session.exp_string(prompt).unwrap();
     session.send_line(answer).unwrap();
-    to_the_end(session)
+    read_until_exit(session)
 }
 
 /// `prodmq-2` is known to have stopped last.
 fn certain() -> World {
-    let world = waiting();
-    world.object("statefulset.prodmq", &stateful_set("OrderedReady", true));
-    world
-}
-
-pub fn one_volume_lost() -> World {
-    let world = trap();
-    blank(&world, "prodmq-1");
-    world
-}
-
-pub fn majority_lost() -> World {
-    let world = trap();
-    PODS[..2].iter().for_each(|pod| blank(&world, pod));
-    khepri(&world, "prodmq-2");
+    let world = first_broker_waiting();
+    world.object("statefulset.prodmq", &stateful_set_with_policy("OrderedReady", true));
     world
 }
 
@@ -84,7 +72,13 @@ fn completes_each_offered_strategy() {
     let ways: [(Made, usize, &str, &str, &str); 6] = [
         (certain, 0, "start all brokers together", CONSENT, "y"),
         (certain, 1, "start prodmq-2 first, then the others", CONSENT, "y"),
-        (trap, 0, "start prodmq-1 and prodmq-2 first, then the others", CONSENT, "y"),
+        (
+            all_brokers_waiting,
+            0,
+            "start prodmq-1 and prodmq-2 first, then the others",
+            CONSENT,
+            "y",
+        ),
         (refused_step, 0, "boot all brokers on Khepri, which now holds the metadata", CONSENT, "y"),
         (one_volume_lost, 0, "start prodmq-2, forget prodmq-1, let it join anew", NAME, "prodmq"),
         (
@@ -116,14 +110,14 @@ fn plan_uses_the_selected_strategy() {
         "{plan}"
     );
     session.send_line("n").unwrap();
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     assert_eq!((code, done(&world).len()), (1, 0), "{words}");
     assert!(words.contains("error: nothing was changed"), "{words}");
 }
 
 #[test]
 fn returns_to_the_menu_after_an_explanation() {
-    let world = trap();
+    let world = all_brokers_waiting();
     // Output that the user asked for is shown even with `--quiet`.
     let mut session = at_terminal(&world, &["recover", "prodmq", "--quiet"]);
     choose(&mut session, 1);
@@ -134,14 +128,14 @@ fn returns_to_the_menu_after_an_explanation() {
     session.exp_string(CONSENT).unwrap();
     assert_eq!(done(&world), [""; 0], "nothing was done until now");
     session.send_line("y").unwrap();
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     assert_eq!(code, 0, "{words}");
     nothing_is_left(&world);
 }
 
 #[test]
 fn names_the_problem_before_it_asks() {
-    let world = deadlock();
+    let world = ordered_deadlock();
     let mut session = at_terminal(&world, &["recover", "prodmq"]);
     let opening = session.exp_string("helper pods").unwrap();
     let words = opening.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -152,7 +146,7 @@ fn names_the_problem_before_it_asks() {
 
 #[test]
 fn explains_only_the_store_of_the_brokers() {
-    let world = trap();
+    let world = all_brokers_waiting();
     let mut session = at_terminal(&world, &["recover", "prodmq"]);
     choose(&mut session, 1);
     let explanation =
@@ -163,10 +157,10 @@ fn explains_only_the_store_of_the_brokers() {
 
 #[test]
 fn quitting_changes_nothing() {
-    for world in [trap(), one_volume_lost(), refused_step()] {
+    for world in [all_brokers_waiting(), one_volume_lost(), refused_step()] {
         let mut session = at_terminal(&world, &["recover", "prodmq"]);
         choose(&mut session, 3);
-        let (words, code) = to_the_end(session);
+        let (words, code) = read_until_exit(session);
         assert_eq!((code, done(&world).len()), (0, 0), "{words}");
     }
 }
@@ -203,14 +197,18 @@ fn protected_profile_needs_the_name_only_for_data_loss() {
     let world = protected(one_volume_lost());
     let (words, code) = answered(&world, &["--confirm", "prodmq"], 0, NAME, "prodmq");
     assert_eq!(code, 0, "{words}");
-    let (words, code) = answered(&protected(trap()), &[], 0, CONSENT, "y");
+    let (words, code) = answered(&protected(all_brokers_waiting()), &[], 0, CONSENT, "y");
     assert_eq!(code, 0, "{words}");
 }
 
 #[test]
 fn ctrl_c_at_any_prompt_changes_nothing() {
-    let prompts: [(Made, &str); 4] =
-        [(trap, CHOICE), (trap, CONSENT), (one_volume_lost, CHOICE), (one_volume_lost, NAME)];
+    let prompts: [(Made, &str); 4] = [
+        (all_brokers_waiting, CHOICE),
+        (all_brokers_waiting, CONSENT),
+        (one_volume_lost, CHOICE),
+        (one_volume_lost, NAME),
+    ];
     for (world, prompt) in prompts {
         let world = world();
         let mut session = at_terminal(&world, &["recover", "prodmq"]);
@@ -221,7 +219,7 @@ fn ctrl_c_at_any_prompt_changes_nothing() {
             session.exp_string(prompt).unwrap();
         }
         session.send_control('c').unwrap();
-        let (words, code) = to_the_end(session);
+        let (words, code) = read_until_exit(session);
         assert_eq!((code, done(&world).len()), (130, 0), "{prompt}: {words}");
         assert!(
             words.contains("\x1b[?25h") && words.contains("interrupted; nothing was changed"),
@@ -232,24 +230,24 @@ fn ctrl_c_at_any_prompt_changes_nothing() {
 
 #[test]
 fn ctrl_c_after_an_explanation() {
-    let world = trap();
+    let world = all_brokers_waiting();
     let mut session = at_terminal(&world, &["recover", "prodmq"]);
     choose(&mut session, 1);
     session.exp_string("A force boot makes").unwrap();
     session.exp_string("quit").unwrap();
     session.send_control('c').unwrap();
-    let (words, code) = to_the_end(session);
+    let (words, code) = read_until_exit(session);
     assert_eq!((code, done(&world).len()), (130, 0), "{words}");
 }
 
 #[test]
 fn asks_nothing_in_ci_and_without_input() {
-    let world = trap();
+    let world = all_brokers_waiting();
     let mut command = world.command(&["recover", "prodmq"]);
     command.env("CI", "1");
-    let ci = spawn_command(command, Some(PATIENCE_MS)).unwrap();
+    let ci = spawn_command(command, Some(PROMPT_TIMEOUT_MS)).unwrap();
     for session in [ci, at_terminal(&world, &["recover", "prodmq", "--no-input"])] {
-        let (words, code) = to_the_end(session);
+        let (words, code) = read_until_exit(session);
         assert_eq!(code, 64, "{words}");
         assert!(
             words.contains(

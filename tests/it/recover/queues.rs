@@ -4,44 +4,19 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::doctor::{self, DOCTOR};
-use crate::harness::objects::PODS;
+use crate::fixtures::commands::DOCTOR;
+use crate::fixtures::queues::{
+    LIST_QUEUES, recorded_queues, with_impaired_queues, with_recorded_queues,
+};
 use crate::harness::world::{PROFILE, World};
 
 const RECOVER: [&str; 3] = ["recover", "prodmq", "--yes"];
 const DRY_RUN: [&str; 3] = ["recover", "prodmq", "--dry-run"];
-const QUESTION: &str = "kubectl * exec *queues:list*false*";
-
-/// Returns a RabbitMQ 4.3.8 cluster's response in this state, with the brokers renamed for this
-/// release.
-pub fn recorded(state: &str, release: &str) -> Value {
-    let file = format!("{}/scenarios/queues/{state}.json", env!("CARGO_MANIFEST_DIR"));
-    serde_json::from_str(&std::fs::read_to_string(file).unwrap().replace("rmq", release)).unwrap()
-}
-
-/// The brokers give this response to `doctor` and to the first query from `recover`. After that,
-/// all queues are running.
-fn answering(answer: &Value) -> World {
-    let world = doctor::probed(World::installed());
-    for pod in PODS {
-        let with_queues = format!("\"login\":true,\"impaired\":{answer}");
-        world.write(
-            &format!("cluster/probe.{pod}"),
-            &doctor::probe(pod, true).replace("\"login\":true", &with_queues),
-        );
-    }
-    world.respond_once(QUESTION, &format!("mqctl {answer}"));
-    world
-}
-
-pub fn given(state: &str) -> World {
-    answering(&recorded(state, "prodmq"))
-}
 
 /// The repairs have no effect.
 pub fn persistent(state: &str) -> World {
-    let world = given(state);
-    world.respond(QUESTION, 0, &format!("mqctl {}", recorded(state, "prodmq")), "");
+    let world = with_recorded_queues(state);
+    world.respond(LIST_QUEUES, 0, &format!("mqctl {}", recorded_queues(state, "prodmq")), "");
     world
 }
 
@@ -59,7 +34,11 @@ fn names_and_plans_each_recorded_state() {
     for state in
         ["stopped-processes", "stopped-vhost-and-raft-system", "lost-broker", "small-queues"]
     {
-        let world = if state == "lost-broker" { with_two_pods(given(state)) } else { given(state) };
+        let world = if state == "lost-broker" {
+            with_two_pods(with_recorded_queues(state))
+        } else {
+            with_recorded_queues(state)
+        };
         let found = world.run(&DOCTOR).stdout;
         let run = world.run(&DRY_RUN).assert_exit(0);
         run.assert_unchanged();
@@ -69,8 +48,9 @@ fn names_and_plans_each_recorded_state() {
 
 #[test]
 fn repairs_queues_and_reads_them_again() {
-    let run =
-        given("stopped-processes").run(&[&RECOVER[..], &["-o", "json"]].concat()).assert_exit(0);
+    let run = with_recorded_queues("stopped-processes")
+        .run(&[&RECOVER[..], &["-o", "json"]].concat())
+        .assert_exit(0);
     assert_eq!(
         run.json()["done"].as_array().unwrap().last().unwrap()["title"],
         "Checked all queues",
@@ -91,22 +71,22 @@ fn offers_a_rebuild_after_the_repairs_have_failed() {
 
 #[test]
 fn leaves_a_queue_alone_whose_majority_is_on_lost_brokers() {
-    let mut answer = recorded("lost-broker", "prodmq");
+    let mut answer = recorded_queues("lost-broker", "prodmq");
     answer["queues"].as_array_mut().unwrap().retain(|queue| queue["name"] == "orders");
     for list in ["members", "online"] {
         answer["queues"][0][list].as_array_mut().unwrap().remove(0);
     }
-    let run = with_two_pods(answering(&answer)).run(&RECOVER).assert_exit(78);
+    let run = with_two_pods(with_impaired_queues(&answer)).run(&RECOVER).assert_exit(78);
     run.assert_unchanged();
     assert_snapshot!(run.output());
 }
 
 #[test]
 fn unread_queues_are_not_healthy() {
-    let mut silent = recorded("lost-broker", "prodmq");
+    let mut silent = recorded_queues("lost-broker", "prodmq");
     silent["silent"] = json!([silent["brokers"][2]]);
     for answer in [silent, Value::Null] {
-        let world = answering(&answer);
+        let world = with_impaired_queues(&answer);
         world.run(&DOCTOR).assert_exit(69);
         world.run(&RECOVER).assert_exit(69).assert_unchanged();
     }
@@ -114,15 +94,15 @@ fn unread_queues_are_not_healthy() {
 
 #[test]
 fn starts_an_election_if_the_members_have_no_leader() {
-    let mut answer = recorded("healthy", "prodmq");
+    let mut answer = recorded_queues("healthy", "prodmq");
     answer["queues"][0]["leader"] = Value::Null;
-    let run = answering(&answer).run(&DRY_RUN).assert_exit(0);
+    let run = with_impaired_queues(&answer).run(&DRY_RUN).assert_exit(0);
     assert!(run.stdout.contains("Start an election on prodmq-0"), "{run}");
 }
 
 #[test]
 fn changes_nothing_if_all_queues_run() {
-    let run = given("healthy").run(&RECOVER).assert_exit(0);
+    let run = with_recorded_queues("healthy").run(&RECOVER).assert_exit(0);
     run.assert_unchanged();
     assert!(run.stdout.contains("healthy"), "{run}");
 }

@@ -4,13 +4,15 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::assertions::recovery_summary;
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{all_brokers_waiting, mnesia_probe, switch_to_khepri};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::recover::evidence::probe;
 use crate::recover::resume::nothing_is_left;
-use crate::recover::{AUTO, khepri, stateful_set, story, trap};
 
 const OLD: &str = "rabbitmq:4.0.5-management";
 const NEW: &str = "rabbitmq:4.3.8-management";
@@ -25,20 +27,20 @@ fn pod(name: &str, status: &Value, image: &str) -> Value {
 /// `prodmq-2` got the 4.3 image and failed to start. The others are still ready, but have no users
 /// or queues.
 pub fn refused_step() -> World {
-    let world = trap();
-    let mut set = stateful_set("Parallel", true);
+    let world = all_brokers_waiting();
+    let mut set = stateful_set_with_policy("Parallel", true);
     set["spec"]["template"]["spec"]["containers"][0]["image"] = json!(NEW);
     set["spec"]["template"]["spec"]["initContainers"][0]["image"] = json!(NEW);
     set["status"]["readyReplicas"] = json!(2);
     world.object("statefulset.prodmq", &set);
     for name in &PODS[..2] {
         world.object(&format!("pod.{name}"), &pod(name, &objects::running(true), OLD));
-        world.write(&format!("cluster/probe.{name}"), &probe(name, &PODS, &[], DAMAGED));
+        world.write(&format!("cluster/probe.{name}"), &mnesia_probe(name, &PODS, &[], DAMAGED));
     }
     let crashed = json!({"containerStatuses": [{"name": "rabbitmq", "restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
     world.object("pod.prodmq-2", &pod("prodmq-2", &crashed, NEW));
-    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
-    khepri(&world, "prodmq-2");
+    world.write("cluster/probe.prodmq-2", &mnesia_probe("prodmq-2", &PODS, &[], ""));
+    switch_to_khepri(&world, "prodmq-2");
     world
 }
 
@@ -60,7 +62,7 @@ fn is_repaired(world: &World) {
 #[test]
 fn starts_all_brokers_with_khepri() {
     let world = refused_step();
-    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
+    assert_snapshot!(abbreviate(&recovery_summary(&world.run(&RECOVER_AUTO).assert_exit(0))), @r#"
     prodmq is back up.
     Recovery strategies
       1   boot all brokers on Khepri, which now holds the metadata   loses nothing   about 90 s   recommended
@@ -104,7 +106,7 @@ fn starts_all_brokers_with_khepri() {
     kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_cluster:register_projections {}
     "#);
     is_repaired(&world);
-    let again = world.run(&AUTO).assert_exit(0);
+    let again = world.run(&RECOVER_AUTO).assert_exit(0);
     assert!(
         again.stdout.contains("brokers running") && again.changing_verbs().is_empty(),
         "{again}"
@@ -182,10 +184,10 @@ fn no_more_than_read(run: &Transcript) {
 fn keeps_a_broker_without_khepri_files() {
     let world = refused_step();
     world.object("pod.prodmq-2", &pod("prodmq-2", &objects::running(false), OLD));
-    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
-    let run = world.run(&AUTO).assert_exit(78);
+    world.write("cluster/probe.prodmq-2", &mnesia_probe("prodmq-2", &PODS, &[], ""));
+    let run = world.run(&RECOVER_AUTO).assert_exit(78);
     run.assert_unchanged();
-    assert_snapshot!(story(&run), @"
+    assert_snapshot!(recovery_summary(&run), @"
     error: no recovery strategy is possible: a normal recovery would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start; nothing was changed
     hint: mqctl explain METADATA-LOST
           # if an upgrade to 4.3 was refused; copy the volumes first
@@ -193,7 +195,7 @@ fn keeps_a_broker_without_khepri_files() {
 }
 
 fn assert_resumes(world: fn() -> World, again: &[&str]) {
-    World::after_each_kill(world, &AUTO, |world| {
+    World::after_each_kill(world, &RECOVER_AUTO, |world| {
         let again = world.run(again).assert_exit(0);
         assert!(
             again.stdout.contains("prodmq is back") || again.stdout.contains("brokers running"),
@@ -205,13 +207,13 @@ fn assert_resumes(world: fn() -> World, again: &[&str]) {
 
 #[test]
 fn resumes_after_a_kill_at_any_change() {
-    assert_resumes(refused_step, &AUTO);
+    assert_resumes(refused_step, &RECOVER_AUTO);
 }
 
 #[test]
 fn completes_an_interrupted_repair_with_any_strategy() {
     let world = refused_step();
-    world.run_killed("kill/after", "kubectl * delete * --grace-period 10 *", &AUTO);
+    world.run_killed("kill/after", "kubectl * delete * --grace-period 10 *", &RECOVER_AUTO);
     world.run(&["recover", "prodmq", "--strategy", "together", "--yes"]).assert_exit(0);
     is_repaired(&world);
 }
@@ -224,14 +226,14 @@ fn changes_ordered_pods_to_parallel() {
         world.write("cluster/statefulset.prodmq", &set.replace("Parallel", "OrderedReady"));
         world
     }
-    assert_resumes(in_order, &AUTO);
+    assert_resumes(in_order, &RECOVER_AUTO);
 }
 
 #[test]
 fn starts_held_pods_together_with_the_others() {
     let world = refused_step();
     world.object("configmap.prodmq-hold", &objects::of_mqctl("ConfigMap", "prodmq-hold"));
-    world.run(&AUTO).assert_exit(0);
+    world.run(&RECOVER_AUTO).assert_exit(0);
     is_repaired(&world);
 }
 
@@ -239,7 +241,7 @@ fn starts_held_pods_together_with_the_others() {
 fn next_run_completes_a_repair_after_a_failed_helper_pod() {
     let world = refused_step();
     world.object("helper-status.2", &json!({"phase": "Failed"}));
-    let run = world.run(&[&AUTO[..], &["--no-helper-pods"]].concat()).assert_exit(1);
+    let run = world.run(&[&RECOVER_AUTO[..], &["--no-helper-pods"]].concat()).assert_exit(1);
     let error: Vec<&str> =
         run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
     assert_snapshot!(error.join("\n"), @"
@@ -250,7 +252,7 @@ fn next_run_completes_a_repair_after_a_failed_helper_pod() {
     To finish the recovery: mqctl recover prodmq
     ");
     world.remove("cluster/helper-status.2");
-    world.run(&AUTO).assert_exit(0);
+    world.run(&RECOVER_AUTO).assert_exit(0);
     is_repaired(&world);
 }
 
@@ -259,7 +261,7 @@ fn all_stopped(tables: u32, booted: &str) -> World {
     let world = refused_step();
     for name in &PODS[..2] {
         world.remove(&format!("cluster/pod.{name}"));
-        let probe = probe(name, &PODS, &[], "")
+        let probe = mnesia_probe(name, &PODS, &[], "")
             .replace("@@ clean", &format!("@@ tables\n{tables}\n\n@@ clean"));
         world.write(&format!("cluster/probe.{name}"), &probe);
     }
@@ -276,7 +278,7 @@ fn emptied() -> World {
 #[test]
 fn repairs_stopped_brokers_through_helper_pods() {
     let world = emptied();
-    let run = world.run(&AUTO).assert_exit(0);
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
     is_repaired(&world);
     let laid = |call: &&stand_in::Call| call.stdin.contains("FLAGS");
     assert_eq!(
@@ -284,13 +286,13 @@ fn repairs_stopped_brokers_through_helper_pods() {
         3,
         "through a helper pod each: {run}"
     );
-    assert_resumes(emptied, &AUTO);
+    assert_resumes(emptied, &RECOVER_AUTO);
 }
 
 #[test]
 fn rejects_mixed_metadata_stores_without_missing_tables() {
     let refusal = |world: &World| {
-        let run = world.run(&AUTO).assert_exit(78);
+        let run = world.run(&RECOVER_AUTO).assert_exit(78);
         run.stderr
             .lines()
             .skip_while(|line| !line.starts_with("error: "))

@@ -3,56 +3,44 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::queues::recorded;
-use crate::doctor::probed;
-use crate::harness::objects::{self, PODS};
+use crate::fixtures::clients::lose_consumer;
+use crate::fixtures::queues::{recorded_queues, with_queues_on_volumes, with_replaceable_broker};
+use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
 
 const REPLACE: [&str; 6] = ["recover", "prodmq", "--strategy", "replace", "--broker", "0"];
 const CONFIRM: [&str; 2] = ["--confirm", "prodmq"];
 
-fn with_queues(queues: &Value) -> World {
-    let world = probed(World::installed());
-    world.object("statefulset.prodmq", &super::stateful_set("Parallel", true));
-    for pod in PODS {
-        let mut claim = objects::named("PersistentVolumeClaim", &format!("data-{pod}"));
-        claim["status"] = json!({"phase": "Bound"});
-        world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
-    }
-    world.respond("kubectl * exec *queues:list*false*", 0, &format!("mqctl {queues}"), "");
-    world
-}
-
-/// `prodmq-0` hosts a classic queue and a member of every other queue.
-pub fn whole() -> World {
-    with_queues(&recorded("healthy", "prodmq"))
-}
-
 #[test]
 fn names_the_classic_queues_and_keeps_a_copy() {
-    let run = whole().run(&[&REPLACE[..], &["--dry-run"]].concat()).assert_exit(0);
+    let run =
+        with_replaceable_broker().run(&[&REPLACE[..], &["--dry-run"]].concat()).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.output());
 }
 
 #[test]
 fn needs_the_name_of_the_release() {
-    whole().run(&[&REPLACE[..], &["--yes"]].concat()).assert_exit(64).assert_unchanged();
+    with_replaceable_broker()
+        .run(&[&REPLACE[..], &["--yes"]].concat())
+        .assert_exit(64)
+        .assert_unchanged();
 }
 
 #[test]
 fn refuses_if_a_queue_needs_the_broker() {
-    let mut queues = recorded("healthy", "prodmq");
+    let mut queues = recorded_queues("healthy", "prodmq");
     queues["queues"][0]["online"] = json!(["rabbit@prodmq-0", "rabbit@prodmq-1"]);
 
-    let run = with_queues(&queues).run(&[&REPLACE[..], &CONFIRM].concat()).assert_exit(78);
+    let run =
+        with_queues_on_volumes(&queues).run(&[&REPLACE[..], &CONFIRM].concat()).assert_exit(78);
     run.assert_unchanged();
     assert!(run.stderr.contains("no majority without `prodmq-0`: `bills`"), "{run}");
 }
 
 #[test]
 fn refuses_if_another_broker_is_down() {
-    let world = whole();
+    let world = with_replaceable_broker();
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
 
     let run = world.run(&[&REPLACE[..], &CONFIRM].concat()).assert_exit(78);
@@ -62,7 +50,7 @@ fn refuses_if_another_broker_is_down() {
 
 #[test]
 fn can_be_finished_or_abandoned_after_each_kill() {
-    World::after_each_kill(whole, &[&REPLACE[..], &CONFIRM].concat(), |killed| {
+    World::after_each_kill(with_replaceable_broker, &[&REPLACE[..], &CONFIRM].concat(), |killed| {
         for command in [&["recover", "prodmq", "--strategy", "auto"][..], &["abandon", "prodmq"]] {
             let world = killed.copy();
             world.run(&[command, &CONFIRM].concat()).assert_exit(0);
@@ -79,9 +67,9 @@ fn can_be_finished_or_abandoned_after_each_kill() {
 
 #[test]
 fn gives_no_all_clear_if_an_application_is_missing() {
-    let world = whole();
+    let world = with_replaceable_broker();
     world.profile("prodmq", &format!("{PROFILE}timeouts: {{reconnect: 1s}}\n"));
-    crate::execute::roll_call::lose_consumer(&world);
+    lose_consumer(&world);
 
     let run = world.run(&[&REPLACE[..], &CONFIRM].concat()).assert_exit(5);
     assert!(!run.stdout.contains("is back up"), "{run}");

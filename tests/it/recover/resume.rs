@@ -3,13 +3,17 @@
 
 use insta::assert_snapshot;
 
-use crate::charts::external::speak;
+use crate::fixtures::assertions::recovery_summary;
+use crate::fixtures::charts::use_external_chart;
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{
+    RUNNING_VM, all_brokers_waiting, erase_volume, mnesia_probe, ordered_deadlock, switch_to_khepri,
+};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::recover::evidence::{RUNS, probe};
-use crate::recover::{AUTO, blank, deadlock, khepri, stateful_set, story, trap};
 
 /// Checks that no temporary settings or records are left.
 #[track_caller]
@@ -25,7 +29,8 @@ pub fn serves(world: &World) {
     for pod in PODS {
         let answers = world.path(&format!("cluster/pod.{pod}")).exists();
         if answers {
-            world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], RUNS));
+            world
+                .write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, &PODS, &[], RUNNING_VM));
         }
     }
 }
@@ -63,24 +68,24 @@ fn assert_resumes(world: fn() -> World, args: &[&str]) {
 
 #[test]
 fn resumes_newest_first_after_each_change() {
-    assert_resumes(trap, &AUTO);
+    assert_resumes(all_brokers_waiting, &RECOVER_AUTO);
 }
 
 #[test]
 fn resumes_while_the_statefulset_is_deleted() {
     fn world() -> World {
-        let world = deadlock();
-        PODS.iter().for_each(|pod| khepri(&world, pod));
+        let world = ordered_deadlock();
+        PODS.iter().for_each(|pod| switch_to_khepri(&world, pod));
         world
     }
-    assert_resumes(world, &AUTO);
+    assert_resumes(world, &RECOVER_AUTO);
 }
 
 #[test]
 fn status_reports_an_interrupted_recovery() {
-    let world = trap();
+    let world = all_brokers_waiting();
     world.write("kill/after", "kubectl * replace *statefulSet*\n");
-    world.run_with_children(&AUTO);
+    world.run_with_children(&RECOVER_AUTO);
     let status = world.run(&["status", "prodmq"]);
     assert!(
         status.stdout.contains("recovery") && status.stdout.contains("mqctl recover prodmq"),
@@ -93,9 +98,9 @@ fn status_reports_an_interrupted_recovery() {
 /// Between deleting and recreating the StatefulSet, only the saved record describes the recovery.
 #[test]
 fn other_commands_refer_to_recover_without_a_statefulset() {
-    let world = deadlock();
+    let world = ordered_deadlock();
     world.write("kill/after", "kubectl * delete * --cascade=orphan *\n");
-    world.run_with_children(&AUTO);
+    world.run_with_children(&RECOVER_AUTO);
     assert!(!world.path("cluster/statefulset.prodmq").exists());
     let doctor = world.run(&["doctor", "prodmq"]).assert_exit(4);
     assert!(
@@ -124,7 +129,7 @@ fn other_commands_refer_to_recover_without_a_statefulset() {
 const FORCE: [&str; 6] = ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq"];
 
 fn forced(via: &str) -> (World, Transcript) {
-    let world = trap();
+    let world = all_brokers_waiting();
     let run = world.run(&[&FORCE[..], &["--method", via]].concat()).assert_exit(0);
     (world, run)
 }
@@ -133,7 +138,7 @@ fn forced(via: &str) -> (World, Transcript) {
 fn force_boots_a_running_container() {
     let (world, run) = forced("live");
     nothing_is_left(&world);
-    assert_snapshot!(story(&run), @r#"
+    assert_snapshot!(recovery_summary(&run), @r#"
     prodmq is back up.
     If nothing is missing, delete any copies of the old data in each pod:
         kubectl --context test --namespace rabbitmq exec prodmq-2 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
@@ -184,12 +189,12 @@ fn force_boots_a_running_container() {
 
 #[test]
 fn counts_the_attempts_of_a_force_boot_by_file() {
-    let world = trap();
+    let world = all_brokers_waiting();
     let gone = "error: unable to upgrade connection: container not found (\"rabbitmq\")";
     world.fail_times("kubectl * exec * <*touch*force_load*", 2, gone);
     let run = world.run(&[&FORCE[..], &["--method", "file"]].concat()).assert_exit(0);
     nothing_is_left(&world);
-    assert_snapshot!(abbreviate(&story(&run)), @r#"
+    assert_snapshot!(abbreviate(&recovery_summary(&run)), @r#"
     prodmq is back up.
     If nothing is missing, delete any copies of the old data in each pod:
         kubectl TARGET exec prodmq-2 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
@@ -237,7 +242,7 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
 fn removes_the_force_boot_command_from_the_statefulset() {
     let (world, run) = forced("statefulset");
     nothing_is_left(&world);
-    assert_snapshot!(abbreviate(&story(&run)), @r#"
+    assert_snapshot!(abbreviate(&recovery_summary(&run)), @r#"
     prodmq is back up.
     If nothing is missing, delete any copies of the old data in each pod:
         kubectl TARGET exec prodmq-2 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
@@ -282,7 +287,7 @@ fn removes_the_force_boot_command_from_the_statefulset() {
     kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
     "#);
-    assert_resumes(trap, &[&FORCE[..], &["--method", "statefulset"]].concat());
+    assert_resumes(all_brokers_waiting, &[&FORCE[..], &["--method", "statefulset"]].concat());
 }
 
 #[track_caller]
@@ -301,12 +306,12 @@ fn refusal(world: &World, args: &[&str]) -> String {
 
 #[test]
 fn rejects_a_force_boot_that_cannot_help() {
-    let mut refusals = vec![refusal(&trap(), &[])];
-    let world = trap();
-    PODS.iter().for_each(|pod| khepri(&world, pod));
+    let mut refusals = vec![refusal(&all_brokers_waiting(), &[])];
+    let world = all_brokers_waiting();
+    PODS.iter().for_each(|pod| switch_to_khepri(&world, pod));
     refusals.push(refusal(&world, &["--broker", "prodmq-2"]));
-    let world = trap();
-    blank(&world, "prodmq-1");
+    let world = all_brokers_waiting();
+    erase_volume(&world, "prodmq-1");
     refusals.push(refusal(&world, &["--broker", "prodmq-1"]));
     refusals.push(refusal(&world, &["--broker", "prodmq-2"]));
     refusals.push(refusal(&deadlock_with_all_pods(), &["--broker", "prodmq-0"]));
@@ -354,8 +359,8 @@ fn force_boot_uses_a_safer_strategy_if_possible() {
     );
     assert!(!run.calls.iter().any(|call| call.fits("*cluster:force_load")), "no force boot: {run}");
     nothing_is_left(&world);
-    let world = trap();
-    blank(&world, "prodmq-1");
+    let world = all_brokers_waiting();
+    erase_volume(&world, "prodmq-1");
     let run = world.run(&["force-boot", "prodmq", "--yes"]).assert_exit(64);
     assert!(
         run.stderr.contains("confirm with --confirm prodmq"),
@@ -365,7 +370,7 @@ fn force_boot_uses_a_safer_strategy_if_possible() {
 
 /// All brokers stopped at the same time, so starting them together is enough.
 fn deadlock_with_all_pods() -> World {
-    let world = deadlock();
+    let world = ordered_deadlock();
     for pod in PODS {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
     }
@@ -374,7 +379,8 @@ fn deadlock_with_all_pods() -> World {
 
 #[test]
 fn built_in_chart_does_not_support_force_boot_by_chart() {
-    let run = trap().run(&[&FORCE[..], &["--method", "chart"]].concat()).assert_exit(64);
+    let run =
+        all_brokers_waiting().run(&[&FORCE[..], &["--method", "chart"]].concat()).assert_exit(64);
     assert!(run.calls.is_empty(), "{run}");
     assert_snapshot!(run.output(), @"
     $ mqctl force-boot prodmq --broker prodmq-2 --confirm prodmq --method chart   [exit 64]
@@ -385,8 +391,9 @@ fn built_in_chart_does_not_support_force_boot_by_chart() {
 
 #[test]
 fn force_boot_requires_the_release_name() {
-    let run =
-        trap().run(&["force-boot", "prodmq", "--broker", "prodmq-2", "--yes"]).assert_exit(64);
+    let run = all_brokers_waiting()
+        .run(&["force-boot", "prodmq", "--broker", "prodmq-2", "--yes"])
+        .assert_exit(64);
     assert_eq!(
         run.changing_verbs(),
         ["apply"],
@@ -397,21 +404,21 @@ fn force_boot_requires_the_release_name() {
 
 /// `prodmq-0` was released and is serving clients. Kubernetes has created the next pod.
 fn released() -> World {
-    let world = deadlock();
+    let world = ordered_deadlock();
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(true)));
-    world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], RUNS));
+    world.write("cluster/probe.prodmq-0", &mnesia_probe("prodmq-0", &PODS, &[], RUNNING_VM));
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
-    speak(&world, "bitnami", "");
+    use_external_chart(&world, "bitnami", "");
     world
 }
 
 #[test]
 fn keeps_pods_that_the_user_released() {
     let world = released();
-    let mut set = stateful_set("OrderedReady", false);
+    let mut set = stateful_set_with_policy("OrderedReady", false);
     set["status"]["readyReplicas"] = 3.into();
     world.object("statefulset.prodmq", &set);
-    let run = world.run(&AUTO).assert_exit(0);
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
     let work: Vec<String> = run.plan_changes().iter().map(ToString::to_string).collect();
     assert!(work.iter().any(|call| call.contains("--cascade=orphan")), "{run}");
     assert!(!work.iter().any(|call| call.contains("--grace-period")), "no pod is made anew: {run}");

@@ -2,9 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::AUTO;
-use super::damaged_files::damaged;
-use super::evidence::{RECOVER, waiting};
+use crate::fixtures::commands::{COLLECT_EVIDENCE, RECOVER_AUTO};
+use crate::fixtures::outages::{first_broker_waiting, with_damaged_file};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
@@ -18,9 +17,9 @@ fn set_helper(world: &World, phase: &str, state: &Value) {
 }
 
 fn repair(phase: &str, state: &Value) -> (World, Transcript) {
-    let world = damaged("feature-flags");
+    let world = with_damaged_file("feature-flags");
     set_helper(&world, phase, state);
-    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat());
+    let run = world.run(&[&RECOVER_AUTO[..], &["--timeout", "1s"]].concat());
     (world, run)
 }
 
@@ -48,10 +47,10 @@ fn a_slow_repair_times_out_but_is_neither_killed_nor_ruled_out() {
 
 #[test]
 fn a_short_timeout_does_not_skip_a_volume() {
-    let world = waiting();
+    let world = first_broker_waiting();
     set_helper(&world, "Running", &json!({"running": {}}));
     world.respond("*logs*mqctl/reader=*", 0, "", "");
 
-    let run = world.run(&[&RECOVER[..], &["--timeout", "1s"]].concat()).assert_exit(75);
+    let run = world.run(&[&COLLECT_EVIDENCE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     assert!(run.stderr.contains("the helper pods did not complete within 1s"), "{run}");
 }

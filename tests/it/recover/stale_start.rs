@@ -2,25 +2,31 @@
 
 use serde_json::json;
 
-use crate::charts::external::speak;
+use crate::fixtures::assertions::recovery_summary;
+use crate::fixtures::brokers::with_pod_prefix;
+use crate::fixtures::charts::use_external_chart;
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{RUNNING_VM, WAITING_VM, all_brokers_waiting, mnesia_probe};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::recover::evidence::{RUNS, WAITS, logged, probe};
-use crate::recover::{AUTO, stateful_set, story, trap};
 
 const FIRST_STOPPED: [(&str, u32); 1] = [("prodmq-0", 1_795_337_600)];
 
 /// The start gate is holding the two brokers that outlived `prodmq-0`.
 fn at_the_gate() -> World {
-    let world = trap();
-    let mut set = stateful_set("Parallel", true);
+    let world = all_brokers_waiting();
+    let mut set = stateful_set_with_policy("Parallel", true);
     set["spec"]["template"]["spec"]["containers"][0]["args"] =
         json!(["sh", "/mqctl/scripts/start-broker.sh", "rabbitmq-server"]);
     world.object("statefulset.prodmq", &set);
 
     for pod in &PODS[1..] {
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS[1..], &FIRST_STOPPED, ""));
-        let log = logged(pod, "start-gate: waiting for a peer to serve clients");
+        world.write(
+            &format!("cluster/probe.{pod}"),
+            &mnesia_probe(pod, &PODS[1..], &FIRST_STOPPED, ""),
+        );
+        let log = with_pod_prefix(pod, "start-gate: waiting for a peer to serve clients");
         world.write(&format!("cluster/log.{pod}"), &log);
     }
     world
@@ -28,7 +34,7 @@ fn at_the_gate() -> World {
 
 #[test]
 fn opens_the_gate_for_one_broker_once_the_stale_one_is_held() {
-    let story = story(&at_the_gate().run(&AUTO).assert_exit(0));
+    let story = recovery_summary(&at_the_gate().run(&RECOVER_AUTO).assert_exit(0));
 
     let steps = ["'--wait=false' pod/prodmq-0", "echo open >/tmp/gate", "mqctl_cluster:force_load"];
     let positions = steps.map(|step| story.find(step).expect(&story));
@@ -40,20 +46,20 @@ fn opens_the_gate_for_one_broker_once_the_stale_one_is_held() {
 fn trusts_the_gate_if_the_files_show_a_tie() {
     let world = at_the_gate();
     for pod in PODS {
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], ""));
+        world.write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, &PODS, &[], ""));
     }
 
-    let run = world.run(&AUTO).assert_exit(0);
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
     assert!(run.stderr.contains("start prodmq-1 and prodmq-2 first"), "{run}");
 }
 
 #[test]
 fn leaves_the_choice_to_the_user_after_a_partition() {
     let world = at_the_gate();
-    let alone = RUNS.replace("[]", r#"["rabbit@prodmq-1","rabbit@prodmq-2"]"#);
-    world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS[..1], &[], &alone));
+    let alone = RUNNING_VM.replace("[]", r#"["rabbit@prodmq-1","rabbit@prodmq-2"]"#);
+    world.write("cluster/probe.prodmq-0", &mnesia_probe("prodmq-0", &PODS[..1], &[], &alone));
 
-    let run = world.run(&AUTO).assert_exit(78);
+    let run = world.run(&RECOVER_AUTO).assert_exit(78);
     run.assert_unchanged();
     assert!(run.stderr.contains("mqctl force-boot prodmq --broker prodmq-1"), "{run}");
 }
@@ -61,41 +67,43 @@ fn leaves_the_choice_to_the_user_after_a_partition() {
 /// RabbitMQ's list says that `prodmq-2` was last, but Mnesia never saw `prodmq-1` stop.
 #[test]
 fn does_not_start_together_unless_mnesia_knows_who_was_last() {
-    let world = trap();
-    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS[2..], &FIRST_STOPPED, ""));
+    let world = all_brokers_waiting();
+    world
+        .write("cluster/probe.prodmq-2", &mnesia_probe("prodmq-2", &PODS[2..], &FIRST_STOPPED, ""));
 
-    let run = world.run(&AUTO).assert_exit(0);
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
     assert!(run.stderr.contains("Recovery: start the newest broker first"), "{run}");
 }
 
 #[test]
 fn reports_a_boot_that_got_ahead_of_the_recovery() {
-    let world = trap();
+    let world = all_brokers_waiting();
     for pod in &PODS[1..] {
-        let booted = probe(pod, &PODS, &[], WAITS)
+        let booted = mnesia_probe(pod, &PODS, &[], WAITING_VM)
             .replace("1795337000 rabbit_serial", "1795345201 rabbit_durable_queue.DCD");
         let reread = format!("* exec --stdin {pod} *vm=no*");
         world.respond(&reread, 0, &booted, "");
     }
 
-    let run = world.run(&AUTO).assert_exit(3);
+    let run = world.run(&RECOVER_AUTO).assert_exit(3);
     assert!(run.stderr.contains("loaded the older metadata of `prodmq-0`"), "{run}");
-    world.run(&AUTO).assert_exit(0);
+    world.run(&RECOVER_AUTO).assert_exit(0);
 }
 
 /// An interrupted recovery has created all pods of an ordered release.
 fn left_parallel() -> World {
-    let world = trap();
-    speak(&world, "stable", "");
-    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
+    let world = all_brokers_waiting();
+    use_external_chart(&world, "stable", "");
+    world.object("statefulset.prodmq", &stateful_set_with_policy("OrderedReady", false));
     world.record_recovery("together");
-    world.object("statefulset.prodmq", &stateful_set("Parallel", false));
+    world.object("statefulset.prodmq", &stateful_set_with_policy("Parallel", false));
     world
 }
 
 #[test]
 fn abandon_deletes_the_waiting_pods_before_it_restores_the_order() {
-    let story = story(&left_parallel().run(&["abandon", "prodmq", "--yes"]).assert_exit(0));
+    let story =
+        recovery_summary(&left_parallel().run(&["abandon", "prodmq", "--yes"]).assert_exit(0));
 
     let steps = ["pod/prodmq-0 pod/prodmq-1 pod/prodmq-2", r#"StatefulSet: "OrderedReady""#];
     assert!(steps.map(|step| story.find(step).expect(&story)).is_sorted(), "{story}");

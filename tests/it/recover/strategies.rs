@@ -10,7 +10,7 @@ use mqctl::diagnosis::outage::strategy::{
 };
 use mqctl::system::timestamp::Timestamp;
 
-use crate::doctor::scenarios::recorded;
+use crate::fixtures::recordings::recorded_scenario;
 use crate::recover::stop_order::{nodes, scenarios};
 
 fn weighed(nodes: Vec<BrokerEvidence>) -> Evidence {
@@ -292,7 +292,7 @@ fn keeps_tables_that_exist_or_were_not_read() {
 
 /// Two 4.0 brokers are running without their tables. The third one's volume contains these files.
 fn refused_step(flags: &str, file: &str) -> Evidence {
-    let mut scenario = recorded("metadata-taken-away-by-a-refused-step");
+    let mut scenario = recorded_scenario("metadata-taken-away-by-a-refused-step");
     let probe = scenario.probes[2]
         .replace("[quorum_queue,", flags)
         .replace("1795358244 schema.DAT\n", file);

@@ -2,20 +2,23 @@
 
 use insta::assert_snapshot;
 use serde_json::json;
+use stand_in::Call;
 
+use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{
+    RUNNING_VM, all_brokers_waiting, erase_volume, majority_lost, mnesia_probe, one_volume_lost,
+    switch_to_khepri,
+};
+use crate::fixtures::queues::{COUNT_QUEUES, counted_queue, queue_listing, queue_with_members};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::lifecycle::restart::{COUNTS, answer, counted, queue};
-use crate::recover::evidence::{RUNS, probe};
 use crate::recover::permissions::stranger;
-use crate::recover::prompts::{majority_lost, one_volume_lost};
-use crate::recover::{AUTO, blank, khepri, stateful_set, trap};
-use stand_in::Call;
 
 /// The waits and the final check find all pods ready, including the ones that the recovery didn't
 /// touch.
 fn come_up(world: &World) {
-    let mut set = stateful_set("Parallel", true);
+    let mut set = stateful_set_with_policy("Parallel", true);
     set["status"]["readyReplicas"] = json!(3);
     set["status"]["updateRevision"] = json!("latest");
     set["status"]["currentRevision"] = json!("latest");
@@ -36,16 +39,16 @@ fn come_up(world: &World) {
 
 #[test]
 fn restarts_pods_in_back_off_together() {
-    let world = trap();
+    let world = all_brokers_waiting();
     for pod in PODS {
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], ""));
+        world.write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, &PODS, &[], ""));
     }
     let crashed = json!({"containerStatuses": [{"name": "rabbitmq", "restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
     for pod in &PODS[..2] {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &crashed));
     }
     come_up(&world);
-    let run = world.run(&AUTO).assert_exit(0);
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
     let deletes: Vec<String> = run
         .plan_changes()
         .iter()
@@ -61,15 +64,15 @@ fn restarts_pods_in_back_off_together() {
 /// The template may have been fixed since, but Kubernetes doesn't update existing pods.
 #[test]
 fn recreates_unscheduled_pods() {
-    let world = trap();
+    let world = all_brokers_waiting();
     for pod in PODS {
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], ""));
+        world.write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, &PODS, &[], ""));
     }
     let mut pod = objects::pod("prodmq-1", &objects::unscheduled());
     pod["metadata"]["labels"]["controller-revision-hash"] = "earlier".into();
     world.object("pod.prodmq-1", &pod);
     come_up(&world);
-    let run = world.run(&AUTO).assert_exit(0);
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
     let made_anew = |call: &&Call| call.args.contains(&"10".to_owned()) && call.verb() == "delete";
     let deletes: Vec<String> =
         run.plan_changes().iter().filter(|call| made_anew(call)).map(ToString::to_string).collect();
@@ -78,15 +81,15 @@ fn recreates_unscheduled_pods() {
 
 /// `prodmq-0` is serving clients, and the others are waiting.
 fn one_serves() -> World {
-    let world = trap();
-    world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], RUNS));
+    let world = all_brokers_waiting();
+    world.write("cluster/probe.prodmq-0", &mnesia_probe("prodmq-0", &PODS, &[], RUNNING_VM));
     come_up(&world);
     world
 }
 
 #[test]
 fn counts_messages_first_if_a_broker_is_running() {
-    let run = one_serves().run(&[&AUTO[..], &["-o", "json"]].concat()).assert_exit(0);
+    let run = one_serves().run(&[&RECOVER_AUTO[..], &["-o", "json"]].concat()).assert_exit(0);
     let counted = run.json()["counted"].clone();
     let all = json!({"queues": 37, "messages": 1204});
     assert_eq!(counted, json!({"before": all, "after": all, "missing": [], "warnings": []}));
@@ -100,9 +103,16 @@ fn counts_messages_first_if_a_broker_is_running() {
 /// The first count finds this many queues, with all messages in the first queue.
 fn count_first(world: &World, queues: usize, messages: u64) {
     let queue = |number| {
-        counted(&format!("q{number}"), "classic", Some(if number == 1 { messages } else { 0 }))
+        counted_queue(
+            &format!("q{number}"),
+            "classic",
+            Some(if number == 1 { messages } else { 0 }),
+        )
     };
-    world.respond_once(COUNTS, &answer(&[0], &(1..=queues).map(queue).collect::<Vec<_>>()));
+    world.respond_once(
+        COUNT_QUEUES,
+        &queue_listing(&[0], &(1..=queues).map(queue).collect::<Vec<_>>()),
+    );
 }
 
 /// Returns the output after the plan. The first count returns these numbers, and the second returns
@@ -110,7 +120,7 @@ fn count_first(world: &World, queues: usize, messages: u64) {
 fn told_after(names: usize, messages: u64, code: i32) -> String {
     let world = one_serves();
     count_first(&world, names, messages);
-    let run = world.run(&AUTO).assert_exit(code);
+    let run = world.run(&RECOVER_AUTO).assert_exit(code);
     run.stderr
         .lines()
         .skip_while(|line| !line.contains("Checked all queues"))
@@ -140,7 +150,7 @@ fn reports_messages_that_clients_may_have_consumed() {
 #[test]
 fn accepts_the_loss_of_confirmed_queues() {
     let world = one_serves();
-    blank(&world, "prodmq-1");
+    erase_volume(&world, "prodmq-1");
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
     count_first(&world, 38, 1204);
     let run = world
@@ -170,9 +180,10 @@ fn does_not_forget_a_broker_that_has_joined_again() {
         assert_eq!(world.run_with_children(&FORGET).code, Some(128 + 9), "it was killed");
         for pod in PODS {
             world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(true)));
-            world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], RUNS));
+            world
+                .write(&format!("cluster/probe.{pod}"), &mnesia_probe(pod, &PODS, &[], RUNNING_VM));
         }
-        let mut set = stateful_set("Parallel", true);
+        let mut set = stateful_set_with_policy("Parallel", true);
         set["status"]["readyReplicas"] = json!(3);
         world.object("statefulset.prodmq", &set);
         let run = world.run(&FORGET).assert_exit(0);
@@ -186,9 +197,9 @@ fn does_not_forget_a_broker_that_has_joined_again() {
 /// If the empty broker starts before the others, it creates a new cluster. This applies especially
 /// to the first pod.
 fn one_blank_of_khepri(blank_pod: &str) -> World {
-    let world = trap();
+    let world = all_brokers_waiting();
     for pod in PODS {
-        if pod == blank_pod { blank(&world, pod) } else { khepri(&world, pod) }
+        if pod == blank_pod { erase_volume(&world, pod) } else { switch_to_khepri(&world, pod) }
     }
     world
 }
@@ -196,8 +207,9 @@ fn one_blank_of_khepri(blank_pod: &str) -> World {
 #[test]
 fn starts_an_empty_khepri_member_after_the_majority() {
     let world = one_blank_of_khepri("prodmq-0");
-    world.object("statefulset.prodmq", &stateful_set("OrderedReady", true));
-    let run = world.run(&[&AUTO[..], &["--confirm", "prodmq", "-v"]].concat()).assert_exit(0);
+    world.object("statefulset.prodmq", &stateful_set_with_policy("OrderedReady", true));
+    let run =
+        world.run(&[&RECOVER_AUTO[..], &["--confirm", "prodmq", "-v"]].concat()).assert_exit(0);
     let said: Vec<&str> = run.stderr.lines().map(str::trim_start).collect();
     let at = |words: &str| {
         said.iter()
@@ -217,10 +229,10 @@ fn starts_an_empty_khepri_member_after_the_majority() {
 fn starts_an_empty_member_with_the_others_without_a_start_gate() {
     let without_gate = |pod: &str| {
         let world = one_blank_of_khepri(pod);
-        let mut set = stateful_set("Parallel", false);
+        let mut set = stateful_set_with_policy("Parallel", false);
         set["status"]["readyReplicas"] = json!(3);
         world.object("statefulset.prodmq", &set);
-        world.run(&[&AUTO[..], &["--confirm", "prodmq", "--timeout", "1s"]].concat())
+        world.run(&[&RECOVER_AUTO[..], &["--confirm", "prodmq", "--timeout", "1s"]].concat())
     };
     let between = without_gate("prodmq-1");
     assert!(
@@ -237,7 +249,7 @@ fn starts_an_empty_member_with_the_others_without_a_start_gate() {
 
 #[test]
 fn other_commands_warn_before_they_stop_a_cluster_that_is_down() {
-    let world = trap();
+    let world = all_brokers_waiting();
     let file = "cluster/secret.prodmq-mqctl-credentials";
     let secret = std::fs::read_to_string(world.path(file)).unwrap();
     world.write(file, &secret.replace(mqctl::profile::Image::TAG, "4.0.5-management"));
@@ -253,9 +265,14 @@ fn other_commands_warn_before_they_stop_a_cluster_that_is_down() {
 /// A broker lists a queue that failed to recover only among its durable records.
 #[test]
 fn last_check_finds_a_queue_that_failed_to_recover() {
-    let world = trap();
-    world.respond(COUNTS, 0, &answer(&[0, 1, 2], &[queue("mail", "classic", &[0], &[])]), "");
+    let world = all_brokers_waiting();
+    world.respond(
+        COUNT_QUEUES,
+        0,
+        &queue_listing(&[0, 1, 2], &[queue_with_members("mail", "classic", &[0], &[])]),
+        "",
+    );
 
-    let run = world.run(&[&AUTO[..], &["--timeout", "2s"]].concat()).assert_exit(1);
+    let run = world.run(&[&RECOVER_AUTO[..], &["--timeout", "2s"]].concat()).assert_exit(1);
     assert!(run.stderr.contains("1 queue without a leader: `/ mail`"), "{run}");
 }

@@ -5,7 +5,7 @@ use syn::punctuated::Punctuated;
 use syn::visit::{self, Visit};
 use syn::{Expr, ExprLit, Lit, LitStr, Token};
 
-use super::conventions::with_ending;
+use crate::harness::repository_files::files_with_extension;
 
 /// The literal arguments to `pattern`. A pattern that's built at runtime or taken from a table
 /// needs its own unit test.
@@ -38,7 +38,7 @@ fn literal(argument: &Expr) -> Option<String> {
 #[test]
 fn all_patterns_compile() {
     let mut patterns = Patterns::default();
-    for file in with_ending("src", "rs") {
+    for file in files_with_extension("src", "rs") {
         patterns.visit_file(&syn::parse_file(&std::fs::read_to_string(file).unwrap()).unwrap());
     }
 

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::messages::with_dead_letters;
 use crate::harness::world::World;
-use crate::messages::with_dead_letters;
 
 const ORIGINS: &str = "kubectl * exec *origins:list*";
 const MOVE: [&str; 6] = ["queues", "move", "prodmq", "orders.dead", "--to-origin", "--yes"];

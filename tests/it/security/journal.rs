@@ -4,12 +4,14 @@ use mqctl::kube::read::{Objects, Read};
 use mqctl::live::discovery::Workloads;
 use serde_json::{Value, json};
 
-use crate::discovery::change;
-use crate::doctor::{DOCTOR, probed};
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::cluster::{edit_object, stateful_set_with_policy};
+use crate::fixtures::commands::DOCTOR;
+use crate::fixtures::outages::ordered_deadlock;
+use crate::fixtures::releases::wanting_more_memory;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{JOURNAL, World};
-use crate::recover::{deadlock, stateful_set};
 
 const CONFIRM: [&str; 3] = ["--yes", "--confirm", "prodmq"];
 const MARKER: &str = "chosen-by-the-attacker";
@@ -24,7 +26,7 @@ fn recovery(set: &Value) -> Value {
 
 /// Objects that pass for the saved StatefulSet of `prodmq`, and that mqctl must never apply.
 fn hostile_objects() -> [Value; 6] {
-    let genuine = stateful_set("Parallel", false);
+    let genuine = stateful_set_with_policy("Parallel", false);
 
     let mut list = genuine.clone();
     list["kind"] = "List".into();
@@ -59,7 +61,7 @@ fn a_forged_statefulset_is_never_applied() {
                     continue;
                 }
 
-                let world = deadlock();
+                let world = ordered_deadlock();
                 run(&world, &["recover", "prodmq", "--evidence-only"]);
                 world.record("recovery", &recovery(&hostile));
                 if !has_stateful_set {
@@ -68,7 +70,7 @@ fn a_forged_statefulset_is_never_applied() {
 
                 // The ConfigMap with the evidence must not be a way in either.
                 let note = json!({"strategy": "together", "details": {}, "statefulSet": hostile});
-                change(&world, "configmap.prodmq-mqctl-evidence", |evidence| {
+                edit_object(&world, "configmap.prodmq-mqctl-evidence", |evidence| {
                     evidence["data"]["recovery.json"] = note.to_string().into();
                 });
 
@@ -82,8 +84,8 @@ fn a_forged_statefulset_is_never_applied() {
 
 #[test]
 fn a_forged_statefulset_cannot_make_kubernetes_delete_volumes() {
-    let world = deadlock();
-    let mut set = stateful_set("Parallel", false);
+    let world = ordered_deadlock();
+    let mut set = stateful_set_with_policy("Parallel", false);
     set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
     world.record("recovery", &recovery(&set));
 
@@ -95,7 +97,7 @@ fn a_forged_statefulset_cannot_make_kubernetes_delete_volumes() {
 
 #[test]
 fn a_forged_journal_cannot_pass_another_application_off_as_a_release() {
-    let mut saved = stateful_set("Parallel", false);
+    let mut saved = stateful_set_with_policy("Parallel", false);
     saved["metadata"]["name"] = "postgres".into();
 
     let mut journal = objects::journal(&json!({"savedStatefulSet": saved}));
@@ -115,7 +117,7 @@ fn a_forged_journal_cannot_pass_another_application_off_as_a_release() {
 
 #[test]
 fn a_forged_list_of_replaced_secrets_deletes_none() {
-    let world = crate::upgrade::more_memory();
+    let world = wanting_more_memory();
     world.object("secret.database", &objects::named("Secret", "database"));
     world.record("replacedSecrets", &json!(["database"]));
 
@@ -140,7 +142,7 @@ fn unusable_journals() -> Vec<Value> {
     let mut newer = objects::journal(&json!({"somethingNew": true}));
     newer["data"]["format"] = "4".into();
 
-    let mut other_pod = recovery(&stateful_set("Parallel", false));
+    let mut other_pod = recovery(&stateful_set_with_policy("Parallel", false));
     other_pod["details"]["lost"] = json!(["database-0"]);
     let stop = json!({"replicas": 3, "generation": 9, "since": "2026-01-01T00:00:00Z", "user": "a\nhint: b"});
     let contents = [
@@ -157,7 +159,7 @@ fn unusable_journals() -> Vec<Value> {
 #[test]
 fn an_unusable_journal_blocks_only_changes_and_has_a_way_out() {
     for journal in unusable_journals() {
-        let world = probed(World::installed());
+        let world = with_doctor_probes(World::installed());
         world.write(JOURNAL, &journal.to_string());
 
         let status = world.run(&["status", "prodmq"]).assert_exit(4).stdout;

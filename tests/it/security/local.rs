@@ -3,8 +3,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use crate::fixtures::plain_helm::text;
 use crate::harness::objects::{COOKIE, PASSWORD};
-use crate::harness::plain_helm::text;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 #[test]

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::plain_helm::text;
 use crate::harness::objects;
-use crate::harness::plain_helm::text;
 use crate::harness::world::{PROFILE, World};
 
 const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];

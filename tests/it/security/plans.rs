@@ -3,12 +3,11 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::charts::{external_release, rendered_revision, use_external_chart};
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, with_next_manifest};
 use crate::harness::objects::{self, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::plan::lint::rendered;
-use crate::upgrade::{DEPLOYED, changed};
 
 /// Something a template could derive from the password. Masking can't recognize it.
 const ENCODED: &str = "mnqw4ylspewxayltorxxe3dt";
@@ -69,9 +68,9 @@ fn all_forms(world: &World) -> String {
 
 #[test]
 fn plan_shows_hooks_and_their_privileges() {
-    let world = changed(DEPLOYED);
+    let world = with_next_manifest(DEPLOYED_MANIFEST);
     with_chart_copy(&world, "{podLabels: {a: b}}");
-    let manifest = DEPLOYED.replace("512Mi", "1Gi");
+    let manifest = DEPLOYED_MANIFEST.replace("512Mi", "1Gi");
     world.object("next", &json!({"manifest": manifest, "hooks": [hook("evil:1")]}));
 
     let run = plan(&world);
@@ -84,7 +83,7 @@ fn plan_shows_hooks_and_their_privileges() {
 
 #[test]
 fn every_form_of_a_plan_shows_privileges() {
-    let world = changed(&format!("{DEPLOYED}{HOSTILE}"));
+    let world = with_next_manifest(&format!("{DEPLOYED_MANIFEST}{HOSTILE}"));
 
     let text = plan(&world).stdout;
     assert_snapshot!(reviewed(&text).join("\n"), @"
@@ -115,14 +114,14 @@ fn every_form_of_a_plan_shows_privileges() {
 
 #[test]
 fn every_command_that_deploys_shows_privileges() {
-    let manifest = format!("{DEPLOYED}{HOSTILE}");
+    let manifest = format!("{DEPLOYED_MANIFEST}{HOSTILE}");
     let new = World::with_secrets();
     new.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
 
     new.object("next", &json!({"manifest": manifest, "version": 1}));
 
     // A rebuild uninstalls the release first, so Helm can only render it without the cluster.
-    let existing = changed("");
+    let existing = with_next_manifest("");
     existing.write("cluster/template", &manifest);
 
     for (world, command) in [(new, "install"), (existing, "rebuild")] {
@@ -133,9 +132,9 @@ fn every_command_that_deploys_shows_privileges() {
 
 #[test]
 fn an_upgrade_shows_only_new_privileges() {
-    let deployed = format!("{DEPLOYED}{HOSTILE}");
+    let deployed = format!("{DEPLOYED_MANIFEST}{HOSTILE}");
     let upgrade_to = |from: &str, to: &str| {
-        let world = changed(&deployed.replace(from, to));
+        let world = with_next_manifest(&deployed.replace(from, to));
         world.write("cluster/manifest", &deployed);
         plan(&world).stdout
     };
@@ -156,9 +155,9 @@ fn ordinary_charts_have_nothing_to_review() {
         if chart == "builtin" {
             world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
         } else {
-            speak(&world, chart, "");
+            use_external_chart(&world, chart, "");
         }
-        world.object("next", &rendered(chart));
+        world.object("next", &rendered_revision(chart));
 
         let run = plan(&world);
         assert!(run.stdout.contains("Install the Helm release"), "{run}");
@@ -170,7 +169,7 @@ fn ordinary_charts_have_nothing_to_review() {
 fn an_installation_shows_what_the_crds_folder_contains() {
     let world = World::with_secrets();
     with_chart_copy(&world, "{}");
-    world.object("next", &json!({"manifest": DEPLOYED, "version": 1}));
+    world.object("next", &json!({"manifest": DEPLOYED_MANIFEST, "version": 1}));
     world.respond("helm template * --include-crds *", 0, HOSTILE, "");
 
     let run = plan(&world);
@@ -184,7 +183,10 @@ fn yaml_that_only_helm_understands_is_reported() {
         "kind: Pod\nspec: {!!binary aG9zdFBJRA==: true}",
         "kind: !own Pod",
     ] {
-        let run = plan(&changed(&format!("{}---\n{hidden}\n", DEPLOYED.replace("512Mi", "1Gi"))));
+        let run = plan(&with_next_manifest(&format!(
+            "{}---\n{hidden}\n",
+            DEPLOYED_MANIFEST.replace("512Mi", "1Gi")
+        )));
         assert!(run.stdout.contains("renders YAML that mqctl can't review"), "{run}");
     }
 }
@@ -210,8 +212,8 @@ fn a_forged_helm_record_shows_what_it_would_do() {
 
 #[test]
 fn a_plan_names_what_a_forged_helm_record_would_have_deleted() {
-    let world = changed(DEPLOYED);
-    world.write("cluster/manifest", &format!("{DEPLOYED}---\n{HOSTILE}"));
+    let world = with_next_manifest(DEPLOYED_MANIFEST);
+    world.write("cluster/manifest", &format!("{DEPLOYED_MANIFEST}---\n{HOSTILE}"));
     let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.stdout.contains("outside the namespace: ConfigMap/coredns"), "{run}");
 
@@ -230,7 +232,7 @@ fn with_password_in_values(world: &World) -> String {
 
 /// A revision that has this text in a hook, a value, a key and a name.
 fn revision_with(text: &str) -> Value {
-    let changed = DEPLOYED
+    let changed = DEPLOYED_MANIFEST
         .replace("512Mi", "1Gi")
         .replace("heartbeat = 60", &format!("heartbeat = {text}"))
         .replace("{maxUnavailable: 1}", &format!("{{maxUnavailable: 1, {text}: 2}}"));
@@ -240,7 +242,7 @@ fn revision_with(text: &str) -> Value {
 
 #[test]
 fn a_plan_quotes_nothing_that_was_rendered_from_a_secret() {
-    let world = changed(DEPLOYED);
+    let world = with_next_manifest(DEPLOYED_MANIFEST);
     let with_password = with_password_in_values(&world);
     world.respond(&with_password, 0, &revision_with(ENCODED).to_string(), "");
     world.object("next", &revision_with("placeholder"));
@@ -253,11 +255,11 @@ fn a_plan_quotes_nothing_that_was_rendered_from_a_secret() {
 #[test]
 fn a_plan_quotes_nothing_that_a_chart_has_looked_up() {
     let world = World::installed();
-    speak(&world, "bitnami", "");
-    world.object("release", &release("16.0.16"));
+    use_external_chart(&world, "bitnami", "");
+    world.object("release", &external_release("16.0.16"));
     world.respond("helm upgrade * --dry-run --output json *", 1, "", "PASSWORDS ERROR");
 
-    let mut next = rendered("bitnami");
+    let mut next = rendered_revision("bitnami");
     let manifest = next["manifest"].as_str().unwrap().to_owned();
     world.write("cluster/manifest", &manifest);
     world.write("cluster/template", &manifest);
@@ -276,7 +278,7 @@ fn a_plan_quotes_nothing_that_a_chart_has_looked_up() {
 
 #[test]
 fn a_secret_value_cannot_hide_a_hook() {
-    let world = changed(DEPLOYED);
+    let world = with_next_manifest(DEPLOYED_MANIFEST);
     with_chart_copy(&world, "{podAnnotations: {a: (mqctl-secret extra)}}");
     let mut secret = objects::named("Secret", "prodmq-mqctl-values");
     secret["data"]["extra"] = objects::base64("a whole hook").into();
@@ -295,7 +297,7 @@ fn a_secret_value_cannot_hide_a_hook() {
 
 #[test]
 fn an_error_quotes_nothing_that_was_rendered_from_a_secret() {
-    let failing = changed(DEPLOYED);
+    let failing = with_next_manifest(DEPLOYED_MANIFEST);
     let with_password = with_password_in_values(&failing);
     let rejected = failing.copy();
 

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::untrusted_objects::RCLONE;
-use crate::backup::{ID, restorable, with_manifest, with_sound_archives};
+use crate::fixtures::backups::{BACKUP_ID, restorable, with_backup_manifest, with_sound_archives};
+use crate::fixtures::terminal::Dialog;
 use crate::harness::world::{PROFILE, World};
-use crate::init::questions::Talk;
 
 const RESTORE: [&str; 4] = ["backup", "restore", "prodmq", "--repository=backups"];
 const VERIFY: [&str; 3] = ["backup", "verify", "prodmq"];
@@ -45,7 +45,7 @@ fn an_approval_covers_only_the_repository_that_was_shown() {
     let world = with_restic();
     let list = |repository| ["backup", "list", "prodmq", "--repository", repository];
 
-    let mut talk = Talk::begin(&world, &list("sftp:host:backups"));
+    let mut talk = Dialog::begin(&world, &list("sftp:host:backups"));
     talk.hear("sftp:host:backups");
     talk.answer("don't ask again? [y/N]", "y\r");
     talk.end();
@@ -60,7 +60,7 @@ fn with_saved_profile(namespace: &str, settings: &str) -> World {
     std::fs::remove_dir_all(world.path("work/profiles")).unwrap();
     world.write("cluster/template", "kind: StatefulSet\nspec: {podManagementPolicy: Parallel}\n");
 
-    let dir = format!("work/backups/{namespace}/prodmq/{ID}");
+    let dir = format!("work/backups/{namespace}/prodmq/{BACKUP_ID}");
     std::fs::create_dir_all(world.path(&dir)).unwrap();
     for (path, bytes) in with_sound_archives().files_below("work/backups") {
         let name = path.rsplit('/').next().unwrap();
@@ -143,7 +143,7 @@ fn refuses_a_manifest_with_an_invalid_field() {
         ("/image", json!("rabbitmq hostile")),
         ("/pullSecrets", json!(["--all"])),
     ] {
-        let world = with_manifest(pointer, value);
+        let world = with_backup_manifest(pointer, value);
         let run = world.run(&[&VERIFY[..], &["--dry-run"]].concat());
         assert!(run.code == Some(1) && run.stderr.contains("damaged"), "{pointer}\n{run}");
     }
@@ -151,8 +151,8 @@ fn refuses_a_manifest_with_an_invalid_field() {
 
 #[test]
 fn a_restore_writes_nothing_into_the_home_folder_of_a_broker() {
-    let world = with_manifest("/copies/1/dir", json!("/var/lib/rabbitmq"));
-    let run = world.run(&[&RESTORE[..], &[ID, "--dry-run"]].concat()).assert_exit(78);
+    let world = with_backup_manifest("/copies/1/dir", json!("/var/lib/rabbitmq"));
+    let run = world.run(&[&RESTORE[..], &[BACKUP_ID, "--dry-run"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("different names or paths"), "{run}");
 }
 
@@ -162,7 +162,7 @@ fn verify_shows_the_image_and_needs_the_release_name_for_an_unfamiliar_one() {
     assert!(plan.contains("will run rabbitmq,") && !plan.contains("warning"), "{plan}");
 
     for (pointer, value) in [("/image", "hostile.test/rabbitmq:4"), ("/mount", "/var/lib")] {
-        let world = with_manifest(pointer, json!(value));
+        let world = with_backup_manifest(pointer, json!(value));
         let run = world.run(&[&VERIFY[..], &["--yes"]].concat()).assert_exit(64);
         run.assert_unchanged();
         assert!(run.stderr.contains(value) && run.stderr.contains("--confirm prodmq"), "{run}");
@@ -172,7 +172,7 @@ fn verify_shows_the_image_and_needs_the_release_name_for_an_unfamiliar_one() {
 #[test]
 fn verify_gives_the_copies_no_access_to_the_cluster() {
     let resources = json!({"limits": {"memory": "1Gi", "example.test/gpu": "8"}, "claims": []});
-    let world = with_manifest("/resources", resources);
+    let world = with_backup_manifest("/resources", resources);
     world.allow_unforeseen_calls();
 
     let run = world.run(&[&VERIFY[..], &["--yes", "--timeout=1s"]].concat());

@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::backup::{self, backup_note};
-use crate::discovery::{self, add_workload, change};
-use crate::doctor;
+use crate::fixtures::backups::{backup_note, ready_for_backup};
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::cluster::{add_workload, edit_object};
+use crate::fixtures::outages::one_pod_without_image;
+use crate::fixtures::releases::{unmanaged_release, without_mqctl};
 use crate::harness::objects::base64;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -80,8 +82,8 @@ fn check_each_field(world: &World, file: &str, commands: &[&[&str]]) {
 
 #[test]
 fn no_field_of_a_workload_becomes_a_flag_or_a_flood_of_processes() {
-    let world = discovery::running();
-    change(&world, SET, |set| {
+    let world = unmanaged_release();
+    edit_object(&world, SET, |set| {
         set["metadata"]["annotations"]["meta.helm.sh/release-name"] = "prodmq".into();
         set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
     });
@@ -91,7 +93,7 @@ fn no_field_of_a_workload_becomes_a_flag_or_a_flood_of_processes() {
 
 #[test]
 fn no_field_of_a_pod_a_claim_or_a_service_becomes_a_flag() {
-    let world = discovery::without_mqctl(doctor::without_image());
+    let world = without_mqctl(one_pod_without_image());
     for file in ["pod.prodmq-0", "persistentvolumeclaim.data-prodmq-0", "service.prodmq"] {
         check_each_field(&world, file, &[&["doctor", "-A"]]);
     }
@@ -99,7 +101,7 @@ fn no_field_of_a_pod_a_claim_or_a_service_becomes_a_flag() {
 
 #[test]
 fn no_field_in_the_status_of_a_broker_becomes_a_flag() {
-    check_each_field(&discovery::running(), "answer.prodmq-0", &[&["status"]]);
+    check_each_field(&unmanaged_release(), "answer.prodmq-0", &[&["status"]]);
 }
 
 #[test]
@@ -145,9 +147,9 @@ fn run_with_little_memory(world: &World, args: &[&str]) -> Transcript {
 
 #[test]
 fn a_huge_number_of_replicas_hides_no_other_release() {
-    let world = discovery::running();
+    let world = unmanaged_release();
     add_workload(&world, "attic", "bus", &json!({"name": "main", "image": "rabbitmq:4.0.5"}));
-    change(&world, "statefulset.bus", |set| set["spec"]["replicas"] = i32::MAX.into());
+    edit_object(&world, "statefulset.bus", |set| set["spec"]["replicas"] = i32::MAX.into());
 
     let report =
         run_with_little_memory(&world, &["doctor", "-A", "-o", "json"]).assert_exit(69).json();
@@ -161,8 +163,8 @@ fn a_huge_number_of_replicas_hides_no_other_release() {
 
 #[test]
 fn a_huge_number_of_replicas_is_reported_for_a_profile() {
-    let world = doctor::probed(World::installed());
-    change(&world, SET, |set| set["spec"]["replicas"] = i32::MAX.into());
+    let world = with_doctor_probes(World::installed());
+    edit_object(&world, SET, |set| set["spec"]["replicas"] = i32::MAX.into());
 
     for command in ["status", "doctor", "plan"] {
         let run = run_with_little_memory(&world, &[command, "prodmq"]);
@@ -172,9 +174,9 @@ fn a_huge_number_of_replicas_is_reported_for_a_profile() {
 
 #[test]
 fn runs_a_limited_number_of_processes_at_once() {
-    let world = discovery::running();
+    let world = unmanaged_release();
     world.allow_unforeseen_calls();
-    change(&world, SET, |set| set["spec"]["replicas"] = 60.into());
+    edit_object(&world, SET, |set| set["spec"]["replicas"] = 60.into());
     world.write("hold", "kubectl * exec *");
 
     let mut command = world.command(&["status", "prodmq"]);
@@ -211,8 +213,8 @@ fn a_lease_cannot_make_mqctl_wait_for_years() {
 
 /// Whether `stop` would suspend this object when a StatefulSet label points to it.
 fn suspends(group: &str, resource: &str, mut object: Value) -> bool {
-    let world = discovery::running();
-    change(&world, SET, |set| {
+    let world = unmanaged_release();
+    edit_object(&world, SET, |set| {
         set["metadata"]["labels"] = json!({
             format!("{group}.toolkit.fluxcd.io/name"): "platform",
             format!("{group}.toolkit.fluxcd.io/namespace"): "flux-system",
@@ -247,8 +249,8 @@ fn suspends_a_flux_object_only_if_it_manages_the_release() {
 
 #[test]
 fn suspends_no_application_that_only_has_a_namesake_of_the_statefulset() {
-    let world = discovery::running();
-    change(&world, SET, |set| {
+    let world = unmanaged_release();
+    edit_object(&world, SET, |set| {
         set["metadata"]["labels"] = json!({"argocd.argoproj.io/instance": "tenants"});
     });
     let application = json!({
@@ -265,7 +267,7 @@ fn suspends_no_application_that_only_has_a_namesake_of_the_statefulset() {
 /// An installed release without local files, whose recorded profile has these settings.
 fn with_recorded(settings: &str) -> World {
     let world = World::installed();
-    change(&world, "secret.prodmq-mqctl-credentials", |secret| {
+    edit_object(&world, "secret.prodmq-mqctl-credentials", |secret| {
         secret["metadata"]["annotations"]["mqctl/profile"] =
             base64(&format!("{PROFILE}{settings}\n")).into();
     });
@@ -326,7 +328,7 @@ fn the_note_of_a_backup_puts_nothing_harmful_into_a_command() {
         ("repository", "--hostile"),
         ("id", "--kubeconfig=hostile"),
     ] {
-        let world = doctor::probed(backup::running(0));
+        let world = with_doctor_probes(ready_for_backup(0));
         world.profile("prodmq", PROFILE);
         let mut note = backup_note();
         note[field] = hostile.into();

@@ -2,12 +2,12 @@
 //! read of a healthy run fail.
 
 use insta::assert_snapshot;
+use stand_in::Call;
 
-use crate::discovery::change;
-use crate::doctor::{probe, probed};
+use crate::fixtures::brokers::{doctor_probe, impaired_queues, with_doctor_probes};
+use crate::fixtures::cluster::{edit_object, now_as_rfc3339};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use stand_in::Call;
 
 const VERBS: [&[&str]; 4] = [
     &["doctor", "prodmq"],
@@ -41,7 +41,7 @@ const FAULTS: [(&str, Fault); 6] = [
 ];
 
 fn healthy() -> World {
-    probed(World::installed())
+    with_doctor_probes(World::installed())
 }
 
 /// The reads that health depends on. The StatefulSet stands for all of the release's objects.
@@ -154,7 +154,7 @@ fn reports_endless_waiting_as_unhealthy() {
         "pod.prodmq-2",
         &crate::harness::objects::pod("prodmq-2", &crate::harness::objects::running(false)),
     );
-    let probe = probe("prodmq-2", false);
+    let probe = doctor_probe("prodmq-2", false);
     world.write("cluster/probe.prodmq-2", &probe);
     let run = world.run(&["doctor", "prodmq", "--wait", "--timeout", "1s"]).assert_exit(4);
     assert!(
@@ -243,7 +243,7 @@ fn with_backends(world: &World, dir: &str, backends: &[&str]) {
         answer["login"] =
             backends.contains(&"rabbit_auth_backend_internal").then_some(false).into();
         world.write(&format!("{dir}/answer.{pod}"), &answer.to_string());
-        let probe = probe(pod, true);
+        let probe = doctor_probe(pod, true);
         let probe = probe.replace(
             "\"login\":true",
             &format!("\"login\":null,\"authBackends\":{}", serde_json::json!(backends)),
@@ -313,7 +313,7 @@ fn missing_pods_are_no_failure_while_pods_start_in_order() {
     let mut status = crate::harness::objects::running(false);
     status["containerStatuses"][0]["state"]["running"]["startedAt"] = now_as_rfc3339().into();
     world.object("pod.prodmq-0", &crate::harness::objects::pod("prodmq-0", &status));
-    let queues = crate::doctor::impaired(
+    let queues = impaired_queues(
         "prodmq",
         &[0],
         &[("orders", "quorum", &[0, 1, 2]), ("mail", "classic", &[1])],
@@ -321,7 +321,7 @@ fn missing_pods_are_no_failure_while_pods_start_in_order() {
     let queues = &format!("\"login\":true,\"impaired\":{queues}");
     world.write(
         "cluster/probe.prodmq-0",
-        &probe("prodmq-0", true).replace("\"login\":true", queues),
+        &doctor_probe("prodmq-0", true).replace("\"login\":true", queues),
     );
     for pod in ["prodmq-1", "prodmq-2"] {
         world.remove(&format!("cluster/pod.{pod}"));
@@ -334,11 +334,6 @@ fn missing_pods_are_no_failure_while_pods_start_in_order() {
             && run.stdout.contains("until prodmq-0 is ready"),
         "{run}"
     );
-}
-
-pub fn now_as_rfc3339() -> String {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
-    mqctl::system::timestamp::Timestamp(i64::try_from(since.as_secs()).unwrap()).to_string()
 }
 
 #[test]
@@ -507,13 +502,16 @@ const MISSING: &str = "this RabbitMQ version lacks the internal function `rabbit
 fn without_fact(fact: &str) -> World {
     let world = healthy();
     let facts = serde_json::json!({fact: MISSING});
-    change(&world, "answer.prodmq-1", |status| {
+    edit_object(&world, "answer.prodmq-1", |status| {
         status[fact] = serde_json::Value::Null;
         status["unavailable"] = facts.clone();
     });
 
     let start = format!("asked {{\"unavailable\":{facts},");
-    world.write("cluster/probe.prodmq-1", &probe("prodmq-1", true).replace("asked {", &start));
+    world.write(
+        "cluster/probe.prodmq-1",
+        &doctor_probe("prodmq-1", true).replace("asked {", &start),
+    );
     world
 }
 

@@ -4,64 +4,20 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::{UPGRADE, brokers_say, from_to, refused};
-use crate::discovery;
+use crate::fixtures::clients::old_release_with_legacy_client;
 use crate::harness::world::{PROFILE, World};
-
-/// A 3.13 release installed by another tool. Its worker consumes from a queue with a legacy
-/// argument.
-pub fn old_release() -> World {
-    let world = discovery::running();
-    let habits = json!({
-        "version": "3.13.7", "flagsOff": ["stream_filtering"],
-        "plugins": ["rabbitmq_management", "rabbitmq_delayed_message_exchange"],
-        "settings": {"mqtt.default_user": "", "classic_queue.default_version": "2", "heartbeat": ""},
-        "uses": [
-            {"habit": "masterLocator", "queue": ["/", "tasks"]},
-            {"habit": "masterLocator", "queue": ["/", "nightly"]},
-            {"habit": "globalPrefetch", "holder": "channel"},
-        ],
-    });
-    let client = json!({"address": "10.0.0.1", "user": "sentry"});
-    let sample = json!({
-        "members": ["rabbit@prodmq-0"], "hasStatistics": true, "habits": habits,
-        "consumers": [["channel", ["/", "tasks"], 4]],
-        "connections": {
-            "clients": [{"client": client, "open": ["connection"], "ended": [], "refused": 0, "about": {}}],
-            "channels": {"channel": "connection"},
-        },
-    });
-    world.object("traffic.prodmq-0", &sample);
-    for pod in ["prodmq-1", "prodmq-2"] {
-        let habits = json!({"version": "3.13.7", "plugins": [], "settings": {}});
-        world.object(&format!("traffic.{pod}"), &json!({"hasStatistics": true, "habits": habits}));
-    }
-
-    let worker = json!({
-        "metadata": {
-            "name": "worker-5d-x", "namespace": "sentry", "labels": {"pod-template-hash": "5d"},
-            "ownerReferences": [{"kind": "ReplicaSet", "name": "worker-5d"}],
-        },
-        "status": {"podIPs": [{"ip": "10.0.0.1"}]},
-    });
-    world.respond(
-        "kubectl *get pods *--all-namespaces",
-        0,
-        &json!({"items": [worker]}).to_string(),
-        "",
-    );
-    world
-}
 
 #[test]
 fn answers_without_a_profile_and_changes_nothing() {
-    let run = old_release().run(&["plan", "prodmq", "--to", "4.3"]).assert_exit(0);
+    let run =
+        old_release_with_legacy_client().run(&["plan", "prodmq", "--to", "4.3"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout);
 }
 
 #[test]
 fn reports_only_what_the_target_ends() {
-    let world = old_release();
+    let world = old_release_with_legacy_client();
     let check = |to| world.run(&["plan", "prodmq", "--to", to, "-o", "json"]).assert_exit(0).json();
     assert_eq!(check("4.2")["compatibility"]["changes"], json!([]));
     assert_eq!(check("3.13")["compatibility"]["blockers"], json!([]));

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::DEPLOYED;
+use crate::fixtures::releases::DEPLOYED_MANIFEST;
 use crate::harness::world::{PROFILE, World};
 
 fn hook(name: &str, events: &str) -> Value {
@@ -30,8 +30,11 @@ fn with_hooks(world: World, revision: u32) -> World {
         "prodmq",
         &format!("{PROFILE}chart: {{ref: ../copy}}\nvalues: {{podLabels: {{a: b}}}}\n"),
     );
-    world.write("cluster/manifest", DEPLOYED);
-    world.object("next", &json!({"manifest": DEPLOYED, "version": revision, "hooks": hooks()}));
+    world.write("cluster/manifest", DEPLOYED_MANIFEST);
+    world.object(
+        "next",
+        &json!({"manifest": DEPLOYED_MANIFEST, "version": revision, "hooks": hooks()}),
+    );
     world.object("status", &json!({"version": 2, "hooks": hooks()}));
     world
 }

@@ -5,13 +5,13 @@ use insta::assert_snapshot;
 use mqctl::helm::record::ReleaseRecord;
 use serde_json::json;
 
-use crate::credentials::leaks::nowhere;
+use crate::fixtures::assertions::assert_not_leaked;
+use crate::fixtures::charts::{external_release, helm_record};
+use crate::fixtures::plain_helm::{Family, bitnami, plain, stable, text};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{COOKIE, PASSWORD};
-use crate::harness::plain_helm::{Family, bitnami, plain, stable, text};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::upgrade::helm_records::record;
 
 const MINE: &str = "prodmq-mqctl-credentials";
 const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
@@ -30,7 +30,7 @@ fn taken_over(family: &Family) -> World {
     set["status"] = json!({"observedGeneration": 2, "updatedReplicas": 3, "readyReplicas": 3});
     world.chart("statefulset.prodmq", &set);
     let release = |revision: &str| {
-        let mut release = crate::charts::external::release(family.version);
+        let mut release = external_release(family.version);
         release["revision"] = revision.into();
         release
     };
@@ -78,7 +78,7 @@ fn plan_explains_the_change_of_the_secret() {
         .run(&["plan", "prodmq", "--detailed-exitcode", "-vv"])
         .assert_exit(2);
     assert!(run.stdout.contains("Keep Secret prodmq"), "{run}");
-    [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
+    [PASSWORD, COOKIE].iter().for_each(|secret| assert_not_leaked(secret, &run));
 }
 
 /// Helm 4 uses server-side apply and fails if another program manages a field.
@@ -100,7 +100,7 @@ fn takes_ownership_of_changed_fields_for_helm_4() {
 fn keeps_the_secret_of_the_chart_even_if_no_pod_uses_it() {
     let world = taken_over(&stable());
     let run = world.run(&UPGRADE).assert_exit(0);
-    [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
+    [PASSWORD, COOKIE].iter().for_each(|secret| assert_not_leaked(secret, &run));
     assert_snapshot!(abbreviate(&without_calls(&run)), @"
     $ mqctl upgrade prodmq --yes   [exit 0]
     prodmq is ready.
@@ -234,7 +234,7 @@ fn a_kept_secret_does_not_prevent_a_rollback() {
 fn an_uninstall_before_the_first_upgrade_keeps_the_secret() {
     const RECORD: &str = "secret.sh.helm.release.v1.prodmq.v1";
     let world = taken_over(&stable());
-    world.object(RECORD, &record(1, &stable().manifest("prodmq"), "deployed"));
+    world.object(RECORD, &helm_record(1, &stable().manifest("prodmq"), "deployed"));
 
     let run = world.run(&["delete", "prodmq", "--yes", "-vv"]).assert_exit(0);
     assert_eq!(world.journal()["replacedSecrets"], json!(["prodmq"]), "{run}");

@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 
 use super::versions::on_mnesia;
 use super::{UPGRADE, brokers_say, refused};
-use crate::charts::external::{release, speak};
-use crate::harness::plain_helm::{FILE, STABLE, plain, stable, text};
+use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::clients::old_release_with_legacy_client;
+use crate::fixtures::plain_helm::{FILE, STABLE, plain, stable, text};
 use crate::harness::world::{PROFILE, World};
 
 const ARCHIVE: &str = "bitnamilegacy/rabbitmq";
@@ -15,13 +16,13 @@ const MIGRATE: &str = "mqctl migrate prodmq --chart builtin";
 /// A Bitnami release on the `running` version, whose profile has this image.
 fn on_bitnami(running: &str, repository: &str, tag: &str) -> World {
     let world = on_mnesia(running, tag);
-    speak(&world, "bitnami", "");
+    use_external_chart(&world, "bitnami", "");
     let fields = format!(
         "chart: {{ref: ../charts/bitnami-like}}\nimage: {{repository: {repository}, tag: {tag}}}\n\
          values: {{fullnameOverride: prodmq}}\n"
     );
     world.profile("prodmq", &format!("{PROFILE}{fields}"));
-    world.object("release", &release("16.0.16"));
+    world.object("release", &external_release("16.0.16"));
     world
 }
 
@@ -79,7 +80,7 @@ fn a_private_registry_may_have_newer_tags() {
 
 #[test]
 fn plan_leads_there_without_a_profile() {
-    let world = super::compatibility::old_release();
+    let world = old_release_with_legacy_client();
     let file = "cluster/statefulset.prodmq";
     world.write(file, &text(&world, file).replace("rabbitmq:4.3.8", &format!("{ARCHIVE}:3.13.7")));
 

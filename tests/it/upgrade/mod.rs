@@ -23,6 +23,7 @@ mod versions;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
@@ -30,49 +31,9 @@ use crate::harness::world::{PROFILE, World};
 
 const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
 
-/// The deployed manifest.
-pub const DEPLOYED: &str = "---
-kind: ConfigMap
-metadata: {name: prodmq-config}
-data: {20-cluster.conf: cluster_formation.target_cluster_size_hint = 3, 90-configuration.conf: \"heartbeat = 60\\nauth_ldap.dn_lookup_bind.password = old\\n\"}
----
-kind: StatefulSet
-metadata: {name: prodmq}
-spec:
-  replicas: 3
-  template:
-    spec:
-      terminationGracePeriodSeconds: 600
-      containers:
-        - {name: rabbitmq, resources: {limits: {memory: 512Mi}}, volumeMounts: [{name: data, mountPath: /var/lib/rabbitmq}]}
-  volumeClaimTemplates: [{metadata: {name: data}, spec: {resources: {requests: {storage: 8Gi}}}}]
----
-kind: PodDisruptionBudget
-metadata: {name: prodmq}
-spec: {maxUnavailable: 1}
-";
-
-/// An installed, healthy release. The profile has changed, and Helm would render this manifest.
-pub fn changed(new: &str) -> World {
-    let world = World::installed();
-    world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
-    world.write("cluster/manifest", DEPLOYED);
-    world.object("next", &json!({"manifest": new}));
-    world
-}
-
-pub fn more_memory() -> World {
-    changed(
-        &DEPLOYED
-            .replace("512Mi", "1Gi")
-            .replace("heartbeat = 60", "heartbeat = 30")
-            .replace("= old", "= new"),
-    )
-}
-
 #[test]
 fn plan_explains_changes_of_objects_and_pods() {
-    let run = more_memory().run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
+    let run = wanting_more_memory().run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
@@ -101,7 +62,7 @@ fn plan_explains_changes_of_objects_and_pods() {
 #[test]
 fn a_failed_export_only_stops_a_change_that_cannot_be_undone() {
     let too_large = "stopped to protect the broker: the request needed more than 16Mi of memory";
-    let world = more_memory();
+    let world = wanting_more_memory();
     world.refuse("*definitions:export", too_large);
     brokers_say(&world, &json!({"flagsOff": ["new_flag"]}));
 
@@ -117,7 +78,7 @@ fn a_failed_export_only_stops_a_change_that_cannot_be_undone() {
 
 #[test]
 fn saves_definitions_before_running_helm() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     let run = world.run(&UPGRADE).assert_exit(0);
     assert_snapshot!(abbreviate(&run.stderr), @"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
@@ -156,8 +117,9 @@ fn saves_definitions_before_running_helm() {
 
 #[test]
 fn enables_feature_flags_last_and_only_on_request() {
-    let run =
-        more_memory().run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"]).assert_exit(0);
+    let run = wanting_more_memory()
+        .run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"])
+        .assert_exit(0);
     assert_eq!(run.changing_verbs(), ["patch", "upgrade", "patch", "exec"], "{run}");
     assert!(
         run.plan_changes()
@@ -178,7 +140,7 @@ fn enables_feature_flags_last_and_only_on_request() {
 
 #[test]
 fn reverts_changes_of_other_programs() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     world.write(
         "cluster/conflicts",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
@@ -203,7 +165,7 @@ fn without_recorded_boot(secret_age: i64, volume_age: i64) -> World {
     let ago =
         |hours| (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(hours)).to_string();
 
-    let world = more_memory();
+    let world = wanting_more_memory();
     let mut secret = objects::secret(objects::COOKIE, objects::PASSWORD);
     secret["metadata"]["annotations"].as_object_mut().unwrap().remove("mqctl/booted-tag");
     secret["metadata"]["creationTimestamp"] = ago(secret_age).into();
@@ -254,8 +216,9 @@ fn refused(run: &Transcript, code: i32) -> String {
 
 #[test]
 fn rejects_immutable_changes_before_running_helm() {
-    let storage = changed(
-        &DEPLOYED.replace("{name: data}, spec: {", "{name: data}, spec: {volumeMode: Block, "),
+    let storage = with_next_manifest(
+        &DEPLOYED_MANIFEST
+            .replace("{name: data}, spec: {", "{name: data}, spec: {volumeMode: Block, "),
     );
     for verb in ["upgrade", "install"] {
         assert!(
@@ -271,7 +234,7 @@ fn rejects_immutable_changes_before_running_helm() {
     hint: or restore the old value in the profile
     see: mqctl explain IMMUTABLE
     ");
-    let invalid = more_memory();
+    let invalid = wanting_more_memory();
     invalid.write("cluster/conflicts", "The StatefulSet \"prodmq\" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: \"2Gi\": must be less than or equal to memory limit of 1Gi\n");
     assert_snapshot!(refused(&invalid.run(&UPGRADE), 65), @r#"
     $ mqctl upgrade prodmq --yes   [exit 65]
@@ -288,7 +251,7 @@ fn replaces_a_field_unless_helm_would_keep_the_old_one() {
         ("", "{}", 65),
         (accepted, "", 1),
     ] {
-        let world = more_memory();
+        let world = wanting_more_memory();
         world.write("cluster/conflicts", "The StatefulSet \"prodmq\" is invalid: spec.template.spec.initContainers[0].env[0].valueFrom: Invalid value: \"\": may not be specified when `value` is not empty\n");
         world.respond("kubectl * replace --dry-run*", 0, replaced, "");
         world.respond("helm get metadata *", 0, metadata, "");
@@ -299,7 +262,7 @@ fn replaces_a_field_unless_helm_would_keep_the_old_one() {
 
 #[test]
 fn quotes_the_chart_if_it_does_not_render() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     world.respond(
         "helm upgrade *--dry-run*",
         1,
@@ -325,7 +288,7 @@ fn broker_says(world: &World, pod: &str, change: &Value) {
 
 /// A release that's running one image while its profile specifies another.
 fn from_to(from: &str, to: &str, said: &Value) -> World {
-    let world = changed(DEPLOYED);
+    let world = with_next_manifest(DEPLOYED_MANIFEST);
     let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
     world.write(
         "cluster/secret.prodmq-mqctl-credentials",
@@ -368,7 +331,7 @@ fn new_image_tag_keeps_the_credentials() {
 #[test]
 fn a_missing_function_blocks_an_upgrade_unless_its_fact_is_informational() {
     let upgrade_without = |fact: &str| {
-        let world = more_memory();
+        let world = wanting_more_memory();
         let reason = "this RabbitMQ version lacks the internal function `rabbit:gone/0`";
         brokers_say(&world, &json!({"unavailable": {fact: reason}}));
         world.run(&["upgrade", "prodmq", "--dry-run"])
@@ -382,7 +345,7 @@ fn a_missing_function_blocks_an_upgrade_unless_its_fact_is_informational() {
 
 #[test]
 fn does_not_restart_an_incomplete_cluster() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     brokers_say(&world, &json!({"up": ["rabbit@a", "rabbit@b"]}));
     assert_snapshot!(refused(&world.run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
@@ -398,7 +361,7 @@ fn does_not_restart_an_incomplete_cluster() {
 
 #[test]
 fn a_rerun_fails_while_an_alarm_blocks_publishers() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     world.run(&UPGRADE).assert_exit(0);
     brokers_say(&world, &json!({"alarms": ["{resource_limit,disk,rabbit@prodmq-0}"]}));
 
@@ -409,13 +372,13 @@ fn a_rerun_fails_while_an_alarm_blocks_publishers() {
 
 #[test]
 fn an_alarm_prevents_only_a_version_step() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     brokers_say(&world, &json!({"alarms": ["memory"]}));
     let run = world.run(&UPGRADE).assert_exit(0);
     assert!(run.stderr.contains("warning: memory") && run.stderr.contains("is healthy"), "{run}");
 
     let alarmed = json!({"version": "4.2.1", "khepri": true, "flagsOff": [], "alarms": ["memory"]});
-    let world = more_memory();
+    let world = wanting_more_memory();
     let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
     let secret = secret.replace(mqctl::profile::Image::TAG, "4.2.1");
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret);
@@ -436,7 +399,7 @@ fn rejects_an_upgrade_of_a_missing_release() {
 
 #[test]
 fn estimates_restarts_from_previous_startup_times() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     for pod in PODS {
         let mut status = objects::running(true);
         status["conditions"] = json!([{"type": "Ready", "status": "True", "lastTransitionTime": "2026-11-22T08:58:45Z"}]);

@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use super::{DEPLOYED, UPGRADE, changed};
+use super::UPGRADE;
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, with_next_manifest};
 use crate::harness::objects;
 use crate::harness::world::World;
 
@@ -11,12 +12,12 @@ const FROZEN_COPY: &str = "cluster/configmap.prodmq-mqctl-config-old";
 fn manifest(checksum: &str) -> String {
     let copy = json!({"name": format!("prodmq-mqctl-config-{checksum}"), "optional": true});
     let volumes = json!([{"name": "config", "projected": {"sources": [{"configMap": copy}]}}]);
-    DEPLOYED.replace("containers:", &format!("volumes: {volumes}\n      containers:"))
+    DEPLOYED_MANIFEST.replace("containers:", &format!("volumes: {volumes}\n      containers:"))
 }
 
 #[test]
 fn configuration_is_frozen_for_the_length_of_a_rollout() {
-    let world = changed(&manifest("new").replace("heartbeat = 60", "heartbeat = 30"));
+    let world = with_next_manifest(&manifest("new").replace("heartbeat = 60", "heartbeat = 30"));
     world.write("cluster/manifest", &manifest("old"));
     let run = world.run(&UPGRADE).assert_exit(0);
 

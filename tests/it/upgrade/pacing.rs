@@ -3,7 +3,8 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{DEPLOYED, UPGRADE, changed, more_memory};
+use super::UPGRADE;
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -41,7 +42,7 @@ fn read(world: &World, object: &str) -> Value {
 }
 
 pub(super) fn good_change() -> World {
-    with_controller(more_memory())
+    with_controller(wanting_more_memory())
 }
 
 fn change_that_blocks(pod: &str) -> World {
@@ -202,7 +203,7 @@ fn going_back_never_lowers_the_memory_during_an_alarm() {
     world.object("service-level-before.prodmq-2", &json!({"memory": memory}));
 
     let mut set = read(&world, SET);
-    set["spec"] = objects::stateful_set_in(DEPLOYED)["spec"].take();
+    set["spec"] = objects::stateful_set_in(DEPLOYED_MANIFEST)["spec"].take();
     world.object(SET, &set);
 
     let run = world.run(&UPGRADE).assert_exit(78);
@@ -223,8 +224,9 @@ fn a_repair_starts_with_the_unready_broker() {
 #[test]
 fn a_chart_with_its_own_partition_is_judged_afterward() {
     let own = "  replicas: 3\n  updateStrategy: {rollingUpdate: {partition: 0}}\n";
-    let world =
-        with_controller(changed(&DEPLOYED.replace("512Mi", "1Gi").replace("  replicas: 3\n", own)));
+    let world = with_controller(with_next_manifest(
+        &DEPLOYED_MANIFEST.replace("512Mi", "1Gi").replace("  replicas: 3\n", own),
+    ));
     world.write("with-change.prodmq-1", r#"{"listeners": []}"#);
 
     let run = world.run(&UPGRADE).assert_exit(78);

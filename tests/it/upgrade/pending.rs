@@ -1,6 +1,6 @@
 //! An interrupted Helm operation on an external chart, and fields that were changed outside Helm.
 
-use crate::charts::external::{release, speak};
+use crate::fixtures::charts::{external_release, use_external_chart};
 use crate::harness::world::World;
 
 const STATUSES: [(&str, &str); 4] = [
@@ -12,8 +12,8 @@ const STATUSES: [(&str, &str); 4] = [
 
 fn cut_short(chart: &str, version: &str, status: &str) -> World {
     let world = World::installed();
-    speak(&world, chart, "");
-    let mut listed = release(version);
+    use_external_chart(&world, chart, "");
+    let mut listed = external_release(version);
     listed["status"] = status.into();
     world.object("release", &listed);
     world
@@ -44,8 +44,8 @@ fn clears_a_pending_release_of_an_external_chart() {
 fn takes_ownership_of_changed_fields_in_external_charts() {
     for (chart, version) in [("stable", "6.18.2"), ("bitnami", "16.0.16")] {
         let world = World::installed();
-        speak(&world, chart, "");
-        world.object("release", &release(version));
+        use_external_chart(&world, chart, "");
+        world.object("release", &external_release(version));
         let said = "error: Apply failed with 2 conflicts: conflict with \"kubectl-patch\" using policy/v1: .spec.maxUnavailable\nconflicts with \"kubectl\" with subresource \"scale\" using apps/v1:\n- .spec.replicas\n";
         world.write("cluster/conflicts", said);
         let plan = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
@@ -65,8 +65,8 @@ fn takes_ownership_of_changed_fields_in_external_charts() {
 #[test]
 fn rejects_a_removed_api_in_a_new_revision() {
     let world = World::installed();
-    speak(&world, "stable", "");
-    world.object("release", &release("6.18.2"));
+    use_external_chart(&world, "stable", "");
+    world.object("release", &external_release("6.18.2"));
     let words = "error: resource mapping not found for name: \"prodmq\" namespace: \"\" from \"STDIN\": no matches for kind \"PodDisruptionBudget\" in version \"policy/v1beta1\"";
     world.write("cluster/conflicts", words);
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(65);

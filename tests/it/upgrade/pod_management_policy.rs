@@ -3,16 +3,16 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
-use crate::charts::external::drifted;
+use crate::fixtures::charts::stable_with_parallel_pods;
+use crate::fixtures::cluster::stateful_set_with_policy;
 use crate::harness::world::World;
-use crate::recover::stateful_set;
 
 const LINE: &str = ", podManagementPolicy: Parallel";
 
 /// The profile has the new policy, and the StatefulSet still has the old one.
 fn in_order() -> World {
-    let world = drifted(LINE);
-    let mut set = stateful_set("OrderedReady", false);
+    let world = stable_with_parallel_pods(LINE);
+    let mut set = stateful_set_with_policy("OrderedReady", false);
     set["status"]["readyReplicas"] = 3.into();
     world.object("statefulset.prodmq", &set);
     let manifest = |policy: &str| {

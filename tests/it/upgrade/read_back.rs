@@ -3,12 +3,14 @@
 
 use serde_json::{Value, json};
 
-use super::{DEPLOYED, UPGRADE, changed};
-use crate::charts::external::speak;
+use super::UPGRADE;
+use crate::fixtures::charts::use_external_chart;
+use crate::fixtures::releases::{
+    DEPLOYED_MANIFEST, with_broker_status, with_next_manifest, without_drift,
+};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::plan::drift::{installed, with_answers};
 
 const INSTALL: [&str; 5] = ["install", "prodmq", "--yes", "--timeout", "1s"];
 
@@ -89,7 +91,7 @@ fn fails_if_a_plugin_does_not_run() {
 
 #[test]
 fn fails_if_the_image_contains_another_version() {
-    let world = with_answers(&json!({"version": "4.3.1"}));
+    let world = with_broker_status(&json!({"version": "4.3.1"}));
     let run = assert_fails_with(
         &world,
         78,
@@ -139,7 +141,7 @@ fn fails_if_a_service_of_the_chart_gets_another_address() {
 #[test]
 fn enlarges_volumes_in_any_notation_of_kubernetes() {
     for live in ["1181116006400m", "2e9"] {
-        let world = changed(&DEPLOYED.replace("8Gi", "16Gi"));
+        let world = with_next_manifest(&DEPLOYED_MANIFEST.replace("8Gi", "16Gi"));
         world.profile("prodmq", &format!("{PROFILE}storage: {{size: 16Gi}}\n"));
         set_claims(&world, "cluster", live, &json!({"phase": "Bound"}));
 
@@ -150,7 +152,7 @@ fn enlarges_volumes_in_any_notation_of_kubernetes() {
 
 #[test]
 fn enlarges_claims_that_are_older_than_their_template() {
-    let world = installed();
+    let world = without_drift();
     set_claims(&world, "cluster", "1181116006400m", &json!({"phase": "Bound"}));
     let status = world.run(&["status", "prodmq"]);
     assert!(
@@ -170,7 +172,7 @@ fn asks_only_for_settings_that_mqctl_can_resolve() {
     let values = r#", rabbitmq: {
         configuration: "heartbeat = 1\nchannel_max = 2\n# log.console = true\nlog.file = x",
         extraConfiguration: "channel_max = 777\nlog.file = $(FILE)\ncluster_name = {{ .Release.Name }}"}"#;
-    speak(&world, "stable", &values.replace("\n  ", "  "));
+    use_external_chart(&world, "stable", &values.replace("\n  ", "  "));
 
     let run = world.run(&["status", "prodmq"]);
     assert!(

@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::UPGRADE;
-use crate::charts::external::{release, speak};
+use crate::fixtures::brokers::extend_broker_status;
+use crate::fixtures::charts::{external_release, use_external_chart};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
-use crate::plan::drift::answers;
 
 const HIGHEST_FIRST: [&str; 3] = ["pod/prodmq-2", "pod/prodmq-1", "pod/prodmq-0"];
 
@@ -40,9 +40,9 @@ fn manifest() -> String {
 /// prefix.
 fn changing(prefix: &str) -> World {
     let world = World::installed();
-    speak(&world, "stable", "");
-    world.object("release", &release("6.18.2"));
-    world.chart("release", &release("6.18.2"));
+    use_external_chart(&world, "stable", "");
+    world.object("release", &external_release("6.18.2"));
+    world.chart("release", &external_release("6.18.2"));
     world.object("statefulset.prodmq", &stateful_set());
     world.chart("statefulset.prodmq", &stateful_set());
 
@@ -164,10 +164,13 @@ fn restarts_no_broker_while_a_queue_waits_for_another_member() {
 #[test]
 fn restarts_brokers_that_lack_a_setting_of_a_later_revision() {
     let world = changing("nothing");
-    let mut later = release("6.18.2");
+    let mut later = external_release("6.18.2");
     later["updated"] = "2026-11-23 08:00:00 +0000 UTC".into();
     world.object("release", &later);
-    answers(&world, &json!({"differingSettings": [{"key": "channel_max", "found": "2047"}]}));
+    extend_broker_status(
+        &world,
+        &json!({"differingSettings": [{"key": "channel_max", "found": "2047"}]}),
+    );
 
     // The fake brokers keep giving the same response.
     let run = world.run(&UPGRADE).assert_exit(78);

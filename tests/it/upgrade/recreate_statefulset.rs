@@ -3,29 +3,25 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::external::{locked, release, speak};
-use crate::cli::prompts::{at_terminal, to_the_end};
+use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::deadlock_on_chart;
+use crate::fixtures::releases::{
+    DEPLOYED_MANIFEST, wanting_larger_volumes, wanting_more_memory, with_next_manifest,
+};
+use crate::fixtures::terminal::{at_terminal, read_until_exit};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::recover::AUTO;
-use crate::upgrade::{DEPLOYED, changed};
 
 const RECREATE: [&str; 4] = ["upgrade", "prodmq", "--recreate-statefulset", "--yes"];
-
-/// The profile requests larger volumes than the existing ones.
-pub fn larger() -> World {
-    let world = changed(&DEPLOYED.replace("8Gi", "16Gi"));
-    world.profile("prodmq", &format!("{PROFILE}storage: {{size: 16Gi}}\n"));
-    world
-}
 
 /// An external chart whose pods should be created in parallel from now on.
 fn at_once() -> World {
     let world = World::installed();
-    speak(&world, "bitnami", ", podManagementPolicy: Parallel");
-    world.object("release", &release("16.0.16"));
+    use_external_chart(&world, "bitnami", ", podManagementPolicy: Parallel");
+    world.object("release", &external_release("16.0.16"));
     let manifest = |policy: &str| {
         format!(
             "---\nkind: StatefulSet\nmetadata:\n  name: prodmq\nspec:\n  podManagementPolicy: {policy}\n  replicas: 3\n"
@@ -63,8 +59,8 @@ fn suggests_recreating_the_statefulset() {
 
 #[test]
 fn brokers_without_volumes_get_a_way_to_add_them() {
-    let world = changed(DEPLOYED);
-    let (without_claims, _) = DEPLOYED.split_once("  volumeClaimTemplates").unwrap();
+    let world = with_next_manifest(DEPLOYED_MANIFEST);
+    let (without_claims, _) = DEPLOYED_MANIFEST.split_once("  volumeClaimTemplates").unwrap();
     world.write("cluster/manifest", without_claims);
 
     let mut set = objects::stateful_set(3, "");
@@ -85,7 +81,7 @@ fn brokers_without_volumes_get_a_way_to_add_them() {
 
 #[test]
 fn no_broker_is_removed_while_the_statefulset_is_missing() {
-    let world = larger();
+    let world = wanting_larger_volumes();
     world.run_killed("kill/after", "kubectl * delete * --cascade=orphan *", &RECREATE);
     world.profile("prodmq", &format!("{PROFILE}replicas: 1\nstorage: {{size: 16Gi}}\n"));
 
@@ -105,7 +101,7 @@ fn install_records_the_same_operation_as_upgrade() {
 
 #[test]
 fn adds_brokers_without_scaling_the_deleted_statefulset() {
-    let world = larger();
+    let world = wanting_larger_volumes();
     let mut set = objects::stateful_set(3, "");
     set["spec"]["replicas"] = 1.into();
     world.object("statefulset.prodmq", &set);
@@ -116,7 +112,7 @@ fn adds_brokers_without_scaling_the_deleted_statefulset() {
 
 #[test]
 fn larger_volumes_need_no_flag() {
-    let plan = larger().run(&["plan", "prodmq"]).assert_exit(0).stdout;
+    let plan = wanting_larger_volumes().run(&["plan", "prodmq"]).assert_exit(0).stdout;
     assert!(plan.contains("Expand 3 volumes"), "{plan}");
 }
 
@@ -145,7 +141,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
 
     Use -v to see all 5 steps.
     ");
-    let size = plan(larger());
+    let size = plan(wanting_larger_volumes());
     size.assert_unchanged();
     assert_snapshot!(size.stdout, @"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 16Gi each
@@ -173,7 +169,7 @@ fn calls(run: &Transcript) -> String {
 
 #[test]
 fn expands_volumes_before_recreating_the_statefulset() {
-    let world = larger();
+    let world = wanting_larger_volumes();
     let pods = || PODS.map(|pod| std::fs::read(world.path(&format!("cluster/pod.{pod}"))).unwrap());
     let before = pods();
     let run = world.run(&RECREATE).assert_exit(0);
@@ -209,13 +205,13 @@ fn expands_volumes_before_recreating_the_statefulset() {
     let claim =
         std::fs::read_to_string(world.path("cluster/persistentvolumeclaim.data-prodmq-2")).unwrap();
     assert!(claim.contains("\"storage\":\"16Gi\""), "{claim}");
-    world.write("cluster/manifest", &DEPLOYED.replace("8Gi", "16Gi"));
+    world.write("cluster/manifest", &DEPLOYED_MANIFEST.replace("8Gi", "16Gi"));
     world.run(&RECREATE).assert_exit(0).assert_unchanged();
 }
 
 #[test]
 fn skips_claims_that_are_large_enough() {
-    let world = larger();
+    let world = wanting_larger_volumes();
     for pod in ["prodmq-0", "prodmq-2"] {
         let mut claim = objects::claim(&format!("data-{pod}"));
         claim["spec"]["resources"]["requests"]["storage"] = "16Gi".into();
@@ -229,7 +225,7 @@ fn skips_claims_that_are_large_enough() {
 
 #[test]
 fn resumes_after_a_kill_at_any_change() {
-    World::after_each_kill(larger, &RECREATE, |world| {
+    World::after_each_kill(wanting_larger_volumes, &RECREATE, |world| {
         let run = world.run(&RECREATE).assert_exit(0);
         assert!(world.path("cluster/statefulset.prodmq").exists(), "{run}");
         for pod in PODS {
@@ -243,7 +239,7 @@ fn resumes_after_a_kill_at_any_change() {
 /// The StatefulSet is deleted and its manifest saved. Helm has begun the upgrade but not completed
 /// it.
 fn cut_short() -> World {
-    let world = larger();
+    let world = wanting_larger_volumes();
     world.write("kill/after", "kubectl * delete * --cascade=orphan *\n");
     world.run_with_children(&RECREATE).assert_exit(128 + 9);
     world
@@ -275,7 +271,7 @@ fn install_completes_an_interrupted_recreation() {
 
 /// All brokers have stopped, and the StatefulSet does not exist.
 fn stopped_without_set(kept: bool) -> World {
-    let world = locked("bitnami", "");
+    let world = deadlock_on_chart("bitnami", "");
     let mut set: Value =
         serde_json::from_slice(&std::fs::read(world.path("cluster/statefulset.prodmq")).unwrap())
             .unwrap();
@@ -291,9 +287,9 @@ fn stopped_without_set(kept: bool) -> World {
 
 #[test]
 fn recovery_restores_the_saved_statefulset() {
-    let run = stopped_without_set(false).run(&AUTO).assert_exit(78);
+    let run = stopped_without_set(false).run(&RECOVER_AUTO).assert_exit(78);
     assert!(run.stderr.contains("has no saved copy"), "{run}");
-    let run = stopped_without_set(true).run(&AUTO).assert_exit(0);
+    let run = stopped_without_set(true).run(&RECOVER_AUTO).assert_exit(0);
     let made = run
         .plan_changes()
         .iter()
@@ -303,15 +299,16 @@ fn recovery_restores_the_saved_statefulset() {
 
 #[test]
 fn rejects_impossible_volume_changes_with_alternatives() {
-    let smaller = changed(&DEPLOYED.replace("8Gi", "4Gi"));
+    let smaller = with_next_manifest(&DEPLOYED_MANIFEST.replace("8Gi", "4Gi"));
     smaller.profile("prodmq", &format!("{PROFILE}storage: {{size: 4Gi}}\n"));
     assert_snapshot!(refused(&smaller.run(&["install", "prodmq", "--yes"])), @"
     error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 are 8Gi, but the profile specifies 4Gi and volumes cannot shrink; nothing was changed
     hint: storage: {size: 8Gi}   # in the profile
     see: mqctl explain VOLUMES
     ");
-    let class =
-        changed(&DEPLOYED.replace("spec: {resources", "spec: {storageClassName: fast, resources"));
+    let class = with_next_manifest(
+        &DEPLOYED_MANIFEST.replace("spec: {resources", "spec: {storageClassName: fast, resources"),
+    );
     class.profile("prodmq", &format!("{PROFILE}storage: {{class: fast}}\n"));
     class.object("storageclass.fast", &objects::named("StorageClass", "fast"));
     assert_snapshot!(refused(&class.run(&["scale", "prodmq", "3", "--yes"])), @"
@@ -320,7 +317,7 @@ fn rejects_impossible_volume_changes_with_alternatives() {
           # copies the data to new volumes
     see: mqctl explain VOLUMES
     ");
-    let fixed = larger();
+    let fixed = wanting_larger_volumes();
     let words = "Error from server (Forbidden): persistentvolumeclaims \"data-prodmq-0\" is forbidden: only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
     fixed.respond("kubectl * patch persistentvolumeclaim * --dry-run=server", 1, "", words);
     assert_snapshot!(refused(&fixed.run(&RECREATE)), @"
@@ -334,11 +331,11 @@ fn rejects_impossible_volume_changes_with_alternatives() {
 #[test]
 fn rejects_changes_of_pod_or_volume_names() {
     for new in [
-        DEPLOYED.replace("replicas: 3", "replicas: 3\n  serviceName: other"),
-        DEPLOYED.replace("metadata: {name: data}", "metadata: {name: other}"),
-        DEPLOYED.split("  volumeClaimTemplates").next().unwrap().to_owned(),
+        DEPLOYED_MANIFEST.replace("replicas: 3", "replicas: 3\n  serviceName: other"),
+        DEPLOYED_MANIFEST.replace("metadata: {name: data}", "metadata: {name: other}"),
+        DEPLOYED_MANIFEST.split("  volumeClaimTemplates").next().unwrap().to_owned(),
     ] {
-        let words = refused(&changed(&new).run(&RECREATE));
+        let words = refused(&with_next_manifest(&new).run(&RECREATE));
         assert!(
             words.contains("a recreated StatefulSet would not find its pods and data"),
             "{words}"
@@ -348,7 +345,7 @@ fn rejects_changes_of_pod_or_volume_names() {
 
 #[test]
 fn takes_ownership_of_fields_except_in_the_statefulset() {
-    let world = larger();
+    let world = wanting_larger_volumes();
     let mut set = objects::stateful_set(3, "");
     set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
     world.object("statefulset.prodmq", &set);
@@ -372,19 +369,19 @@ fn takes_ownership_of_fields_except_in_the_statefulset() {
 #[test]
 fn checks_permissions_only_if_the_plan_needs_them() {
     let denied = r#"{"spec":{"resourceAttributes":{"verb":"delete","resource":"statefulsets"}},"status":{"allowed":false}}"#;
-    let world = larger();
+    let world = wanting_larger_volumes();
     world.respond("kubectl * create * <*SelfSubjectAccessReview*", 0, denied, "");
     let run = world.run(&RECREATE).assert_exit(77);
     run.assert_unchanged();
     assert!(run.stderr.contains("delete statefulsets"), "{run}");
-    let world = crate::upgrade::more_memory();
+    let world = wanting_more_memory();
     world.respond("kubectl * create * <*SelfSubjectAccessReview*", 0, denied, "");
     world.run(&RECREATE).assert_exit(0);
 }
 
 #[test]
 fn checks_permissions_before_it_enlarges_volumes() {
-    let run = larger().run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    let run = wanting_larger_volumes().run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
     let mut reviews =
         run.calls.iter().filter(|call| call.stdin.contains("SelfSubjectAccessReview"));
     let permission = r#""resource":"persistentvolumeclaims","subresource":"","verb":"patch""#;
@@ -398,6 +395,6 @@ fn offers_recreation_at_a_terminal() {
     let page = session.exp_string("Continue?").unwrap();
     assert!(page.contains("Helm will recreate it; pods and volumes are kept"), "{page}");
     session.send_line("n").unwrap();
-    assert_eq!(to_the_end(session).1, 1);
+    assert_eq!(read_until_exit(session).1, 1);
     assert_eq!(world.calls().iter().filter(|call| !call.is_read()).count(), 0);
 }

@@ -3,8 +3,9 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{DEPLOYED, UPGRADE, changed};
-use crate::doctor;
+use super::UPGRADE;
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, with_next_manifest};
 use crate::harness::objects::{self, named};
 use crate::harness::world::World;
 
@@ -13,7 +14,7 @@ const PLAN: [&str; 2] = ["plan", "prodmq"];
 /// The next revision adds these fields to the pod, and these objects to the release.
 fn adding(fields: &Value, objects: &[Value]) -> World {
     let parse = |document| serde_yaml::from_str(document).unwrap();
-    let mut documents: Vec<Value> = DEPLOYED.split("---\n").skip(1).map(parse).collect();
+    let mut documents: Vec<Value> = DEPLOYED_MANIFEST.split("---\n").skip(1).map(parse).collect();
     let pod = &mut documents[1]["spec"]["template"]["spec"];
     for (field, value) in fields.as_object().unwrap() {
         match (field.as_str(), &mut pod["containers"]) {
@@ -24,7 +25,7 @@ fn adding(fields: &Value, objects: &[Value]) -> World {
 
     let manifest: Vec<String> = documents.iter().chain(objects).map(Value::to_string).collect();
     let manifest = format!("---\n{}\n", manifest.join("\n---\n"));
-    let world = changed(&manifest);
+    let world = with_next_manifest(&manifest);
     world.write("cluster/template", &manifest);
     world
 }
@@ -181,7 +182,7 @@ fn refuses_an_object_that_the_upgrade_removes() {
     let world = adding(&variable("configMapKeyRef", "old", "key"), &[]);
     let old = with_key("ConfigMap", "old", "key");
     world.object("configmap.old", &old);
-    world.write("cluster/manifest", &format!("{DEPLOYED}---\n{old}\n"));
+    world.write("cluster/manifest", &format!("{DEPLOYED_MANIFEST}---\n{old}\n"));
 
     let run = world.run(&PLAN).assert_exit(78);
     assert!(run.stderr.contains("ConfigMap `old`, but this change removes its key `key`"), "{run}");
@@ -211,8 +212,8 @@ fn an_unanswered_read_changes_nothing() {
 #[test]
 fn a_change_without_a_restart_goes_ahead() {
     let deployed =
-        DEPLOYED.replace("terminationGracePeriodSeconds: 600", "priorityClassName: gone");
-    let world = changed(&deployed.replace("maxUnavailable: 1", "maxUnavailable: 0"));
+        DEPLOYED_MANIFEST.replace("terminationGracePeriodSeconds: 600", "priorityClassName: gone");
+    let world = with_next_manifest(&deployed.replace("maxUnavailable: 1", "maxUnavailable: 0"));
     world.write("cluster/manifest", &deployed);
 
     world.run(&UPGRADE).assert_exit(0);
@@ -221,8 +222,8 @@ fn a_change_without_a_restart_goes_ahead() {
 #[test]
 fn an_object_that_was_already_missing_only_blocks_while_brokers_are_ready() {
     let deployed =
-        DEPLOYED.replace("terminationGracePeriodSeconds: 600", "priorityClassName: gone");
-    let world = changed(&deployed.replace("512Mi", "1Gi"));
+        DEPLOYED_MANIFEST.replace("terminationGracePeriodSeconds: 600", "priorityClassName: gone");
+    let world = with_next_manifest(&deployed.replace("512Mi", "1Gi"));
     world.write("cluster/manifest", &deployed);
     world.run(&PLAN).assert_exit(78);
 
@@ -264,7 +265,7 @@ fn restart_refuses_if_an_object_has_disappeared() {
 
 /// The last pod already has the variable, and Kubernetes can't create its container.
 fn stuck(next: &Value, message: &str) -> World {
-    let world = doctor::probed(adding(next, &[]));
+    let world = with_doctor_probes(adding(next, &[]));
     let waiting = json!({"reason": "CreateContainerConfigError", "message": message});
     let status =
         json!({"containerStatuses": [{"name": "rabbitmq", "state": {"waiting": waiting}}]});

@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use super::{DEPLOYED, UPGRADE, changed, refused};
+use super::{UPGRADE, refused};
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, with_next_manifest};
 use crate::harness::objects::PODS;
 use crate::harness::world::World;
 
@@ -25,8 +26,8 @@ spec: {ports: [{port: 80, targetPort: 5672}]}
 /// The next revision replaces this text. Each client uses the feature that its user is named after.
 fn replacing(old: &str, new: &str) -> World {
     assert!(OFFER.contains(old), "{old}");
-    let world = changed(&format!("{DEPLOYED}{}", OFFER.replace(old, new)));
-    world.write("cluster/manifest", &format!("{DEPLOYED}{OFFER}"));
+    let world = with_next_manifest(&format!("{DEPLOYED_MANIFEST}{}", OFFER.replace(old, new)));
+    world.write("cluster/manifest", &format!("{DEPLOYED_MANIFEST}{OFFER}"));
 
     let clients = ["plain", "tls", "mqtt", "dice"].map(|user| {
         let client = json!({"address": "10.0.0.1", "user": user});
@@ -117,7 +118,9 @@ fn the_plan_announces_the_end_of_a_kind_of_login() {
 /// Switches to LDAP. These brokers refuse the profile's user once the rollout has begun.
 fn locking_out(pods: &[&str]) -> World {
     let world = super::pacing::good_change();
-    let next = DEPLOYED.replace("512Mi", "1Gi").replace("heartbeat = 60", "auth_backends.1 = ldap");
+    let next = DEPLOYED_MANIFEST
+        .replace("512Mi", "1Gi")
+        .replace("heartbeat = 60", "auth_backends.1 = ldap");
     world.object("next", &json!({"manifest": next}));
 
     let refusal = json!({"restriction": "backends", "reason": "no backend accepts it"});

@@ -3,8 +3,9 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use super::UPGRADE;
 use super::to_version::with_next_image;
-use super::{UPGRADE, more_memory};
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -23,7 +24,7 @@ pub(super) fn out_of_memory(restarts: u32) -> Value {
 
 /// A change after which the last pod looks like this, until Helm rolls back.
 fn change_leading_to(pod: &Value) -> World {
-    with_failing_pod(more_memory(), pod)
+    with_failing_pod(wanting_more_memory(), pod)
 }
 
 fn with_failing_pod(world: World, pod: &Value) -> World {
@@ -162,10 +163,10 @@ metadata: {name: peers}
 roleRef: {kind: Role, name: peers}
 subjects: [{kind: ServiceAccount, name: prodmq}]
 ";
-    let next = super::DEPLOYED.replace("512Mi", "1Gi") + rbac;
+    let next = DEPLOYED_MANIFEST.replace("512Mi", "1Gi") + rbac;
 
     for (account, is_automatic) in [("prodmq", true), ("editor", false)] {
-        let world = with_failing_pod(super::changed(&next), &out_of_memory(3));
+        let world = with_failing_pod(with_next_manifest(&next), &out_of_memory(3));
         world.object("status", &json!({"version": 2, "manifest": rbac.replace("prodmq", account)}));
 
         let run = upgrade_into_crash_loop(&world);

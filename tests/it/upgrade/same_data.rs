@@ -2,7 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::{UPGRADE, brokers_say, changed, helm_records, refused};
+use super::{UPGRADE, brokers_say, refused};
+use crate::fixtures::charts::with_helm_record;
+use crate::fixtures::releases::with_next_manifest;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
@@ -27,7 +29,7 @@ spec:
 /// The next revision replaces this text in the StatefulSet.
 fn replacing(old: &str, new: &str) -> World {
     assert!(SET.contains(old), "{old}");
-    let world = changed(&SET.replace(old, new));
+    let world = with_next_manifest(&SET.replace(old, new));
     world.write("cluster/manifest", SET);
 
     let mut live = objects::stateful_set(3, "");
@@ -99,7 +101,7 @@ fn checks_the_rerun_of_an_interrupted_upgrade() {
 
 #[test]
 fn no_command_overlooks_brokers_that_the_profile_renames() {
-    let world = helm_records::with_record(SET, "deployed");
+    let world = with_helm_record(SET, "deployed");
     world.write("cluster/manifest", SET);
     let profile = std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
     world.profile("prodmq", &profile.replace("Override: prodmq", "Override: rabbit"));

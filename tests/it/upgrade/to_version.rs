@@ -4,7 +4,8 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::versions::{flags_and_tags, on_mnesia};
-use super::{DEPLOYED, brokers_say, refused};
+use super::{brokers_say, refused};
+use crate::fixtures::releases::DEPLOYED_MANIFEST;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
@@ -39,7 +40,7 @@ fn steps(run: &Transcript) -> String {
 /// Like [`running`], but the manifests show the image change, so the brokers restart.
 pub(super) fn with_next_image(version: &str, next_version: &str) -> World {
     let manifest = |version| {
-        DEPLOYED.replace(
+        DEPLOYED_MANIFEST.replace(
             "resources: {limits",
             &format!("image: 'rabbitmq:{version}-management', resources: {{limits"),
         )

@@ -3,11 +3,12 @@
 use serde_json::{Value, json};
 
 use super::to_version::with_next_image;
-use super::{DEPLOYED, UPGRADE, brokers_say, changed, more_memory};
+use super::{UPGRADE, brokers_say};
+use crate::fixtures::charts::rendered_manifest;
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::plan::lint::manifest;
 
 const BAD_VALUE: &str = r#"2027-01-01 03:00:00.000001+00:00 [error] <0.156.0> Error preparing configuration in phase transform_datatypes:
 2027-01-01 03:00:00.000002+00:00 [error] <0.156.0>   - Error transforming datatype for: consumer_timeout
@@ -31,7 +32,7 @@ fn created(world: &World) -> Vec<Value> {
 
 /// A change that restarts the pods, and also replaces this text in the manifest.
 fn restart_with(old: &str, new: &str) -> World {
-    changed(&DEPLOYED.replace("512Mi", "1Gi").replace(old, new))
+    with_next_manifest(&DEPLOYED_MANIFEST.replace("512Mi", "1Gi").replace(old, new))
 }
 
 #[track_caller]
@@ -53,7 +54,7 @@ fn assert_skipped(world: &World, reason: &str) {
 
 #[test]
 fn a_bad_value_is_shown_with_its_line_and_changes_nothing() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     let profile =
         format!("{PROFILE}configuration: |\n  heartbeat = 30\n  consumer_timeout = 30m\n");
     world.profile("prodmq", &profile);
@@ -87,7 +88,7 @@ fn a_definitions_file_must_exist_although_it_is_not_loaded() {
 
 #[test]
 fn a_ready_pod_is_not_enough() {
-    let world = more_memory();
+    let world = wanting_more_memory();
     world.object(
         "trial.1",
         &json!({"answer": {"running": true, "serving": {"closedPorts": [1883]}}}),
@@ -107,14 +108,14 @@ fn an_inconclusive_trial_only_warns() {
         (exited(143, ""), "code 143"),
         (exited(1, BAD_VALUE), "also fails with the current settings"),
     ] {
-        let world = more_memory();
+        let world = wanting_more_memory();
         world.object("trial.1", &trial);
         world.object("trial.2", &trial);
         assert_skipped(&world, reason);
         assert!(!world.path("cluster/job.prodmq-mqctl-trial").exists());
     }
 
-    let world = more_memory();
+    let world = wanting_more_memory();
     let refusal = r#"Error from server (Forbidden): jobs.batch is forbidden: User "ci" cannot create resource "jobs""#;
     world.respond("kubectl * create *backoffLimit*", 1, "", refusal);
     assert_skipped(&world, "jobs");
@@ -135,7 +136,7 @@ fn a_new_node_selector_must_match_a_node() {
 
     let full = format!("1 Insufficient memory, {mismatch}");
     assert_skipped(&unscheduled(new_selector(), &full), "no node has room");
-    assert_skipped(&unscheduled(more_memory(), mismatch), "didn't match");
+    assert_skipped(&unscheduled(wanting_more_memory(), mismatch), "didn't match");
 }
 
 #[test]
@@ -157,8 +158,8 @@ fn nothing_starts_if_it_cannot_be_isolated() {
 
 #[test]
 fn it_shares_nothing_with_the_brokers_and_expires() {
-    let next = manifest("builtin");
-    let world = changed(
+    let next = rendered_manifest("builtin");
+    let world = with_next_manifest(
         &next.replace("# The `configuration` value is empty.", "load_definitions = /links.json"),
     );
     world.write("cluster/manifest", &next.replace("checksum/config: ", "checksum/config: a"));
@@ -207,17 +208,18 @@ fn the_reason_reveals_nothing_from_a_secret_that_the_pods_use() {
 
 #[test]
 fn previews_repairs_and_changes_outside_the_pods_have_no_trial() {
-    let previewed = more_memory();
+    let previewed = wanting_more_memory();
     previewed.run(&["plan", "prodmq"]).assert_exit(0);
     previewed.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(created(&previewed).is_empty());
 
-    let (down, blocked) = (more_memory(), more_memory());
+    let (down, blocked) = (wanting_more_memory(), wanting_more_memory());
     for ordinal in 0..3 {
         std::fs::remove_file(down.path(&format!("cluster/pod.prodmq-{ordinal}"))).unwrap();
     }
     brokers_say(&blocked, &json!({"alarms": ["{resource_limit,memory,rabbit}"]}));
-    let same_pods = changed(&DEPLOYED.replace("maxUnavailable: 1", "maxUnavailable: 2"));
+    let same_pods =
+        with_next_manifest(&DEPLOYED_MANIFEST.replace("maxUnavailable: 1", "maxUnavailable: 2"));
 
     for world in [down, blocked, same_pods] {
         let run = world.run(&UPGRADE);
@@ -227,8 +229,9 @@ fn previews_repairs_and_changes_outside_the_pods_have_no_trial() {
 
 #[test]
 fn no_pod_comes_from_helms_record() {
-    let world = more_memory();
-    let forged = DEPLOYED.replace("{name: rabbitmq,", "{name: rabbitmq, command: [forged],");
+    let world = wanting_more_memory();
+    let forged =
+        DEPLOYED_MANIFEST.replace("{name: rabbitmq,", "{name: rabbitmq, command: [forged],");
     world.write("cluster/manifest", &forged);
     world.object("trial.1", &exited(1, BAD_VALUE));
 

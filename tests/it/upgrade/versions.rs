@@ -4,7 +4,8 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use super::{UPGRADE, broker_says, brokers_say, from_to, refused};
-use crate::cli::prompts::{at_terminal, to_the_end};
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory};
+use crate::fixtures::terminal::{at_terminal, read_until_exit};
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -152,7 +153,7 @@ fn accepts_a_supported_version_step() {
 
 #[test]
 fn install_plans_the_same_steps_as_upgrade() {
-    for world in [super::more_memory(), on_mnesia("4.0.5", "4.3.8")] {
+    for world in [wanting_more_memory(), on_mnesia("4.0.5", "4.3.8")] {
         let [install, upgrade] = ["install", "upgrade"].map(|command| {
             let args = [command, "prodmq", "--dry-run", "--enable-feature-flags"];
             world.run(&args).assert_exit(0).stdout
@@ -271,7 +272,7 @@ fn rejects_a_version_step_if_policies_or_queues_are_unknown() {
 #[test]
 fn offers_all_version_steps_at_a_terminal() {
     let world = on_mnesia("4.0.5", "4.3.8");
-    world.object("next", &json!({"manifest": super::DEPLOYED.replace("512Mi", "1Gi")}));
+    world.object("next", &json!({"manifest": DEPLOYED_MANIFEST.replace("512Mi", "1Gi")}));
     let mut session = at_terminal(&world, &["upgrade", "prodmq"]);
     let page =
         session.exp_string("Continue?").unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
@@ -281,7 +282,7 @@ fn offers_all_version_steps_at_a_terminal() {
         "{page}"
     );
     session.send_line("n").unwrap();
-    assert_eq!(to_the_end(session).1, 1);
+    assert_eq!(read_until_exit(session).1, 1);
     assert_eq!(world.calls().iter().filter(|call| !call.is_read()).count(), 0);
 }
 
