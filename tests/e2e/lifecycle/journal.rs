@@ -20,22 +20,19 @@ pub(super) fn tests() -> Vec<Test> {
     ]
 }
 
-/// Writes the saved StatefulSet into every ConfigMap that mqctl reads.
+/// Writes a journal with this saved StatefulSet.
 fn forge(world: &World, set: &Value) {
     let recovery = json!({"strategy": "together", "details": {}, "statefulSet": set});
-    let in_evidence = json!({"strategy": "together", "details": {}, "statefulSet": set});
-    let config_map = |name: &str, data: Value| {
-        let labels = json!({"app.kubernetes.io/managed-by": "mqctl"});
-        let metadata = json!({"name": name, "labels": labels});
-        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})
-    };
+    let labels = json!({"app.kubernetes.io/managed-by": "mqctl"});
+    let journal = json!({
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "mq-mqctl-journal", "labels": labels},
+        "data": {"format": "1", "journal.json": json!({"recovery": recovery}).to_string()},
+    });
 
     world.namespace.kubectl(&["delete", "configmap", "mq-mqctl-journal", "--ignore-not-found"]);
-    let content = json!({"recovery": recovery}).to_string();
-    world.namespace.apply(&[
-        config_map("mq-mqctl-journal", json!({"format": "1", "journal.json": content})),
-        config_map("mq-mqctl-evidence", json!({"recovery.json": in_evidence.to_string()})),
-    ]);
+    world.namespace.apply(&[journal]);
 }
 
 fn copies(world: &mut World) {

@@ -62,17 +62,10 @@ fn a_forged_statefulset_is_never_applied() {
                 }
 
                 let world = ordered_deadlock();
-                run(&world, &["recover", "prodmq", "--evidence-only"]);
                 world.record("recovery", &recovery(&hostile));
                 if !has_stateful_set {
                     world.remove("cluster/statefulset.prodmq");
                 }
-
-                // The ConfigMap with the evidence must not be a way in either.
-                let note = json!({"strategy": "together", "details": {}, "statefulSet": hostile});
-                edit_object(&world, "configmap.prodmq-mqctl-evidence", |evidence| {
-                    evidence["data"]["recovery.json"] = note.to_string().into();
-                });
 
                 let run = run(&world, &[command, &["--timeout=2s"]].concat());
                 let sends_marker = |call: &&stand_in::Call| call.stdin.contains(MARKER);
