@@ -14,15 +14,20 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 pub(crate) fn unpack(bundle: &Path) -> BTreeMap<String, String> {
     assert_eq!(bundle.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     let dir = tempfile::tempdir().unwrap();
-    let tar = Command::new("tar").arg("-xvzf").arg(bundle).current_dir(&dir).output().unwrap();
-    assert!(tar.status.success() && tar.stderr.is_empty(), "{tar:?}");
+    let tar = |flags: &str| {
+        let output = Command::new("tar").arg(flags).arg(bundle).current_dir(&dir).output().unwrap();
+        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    tar("-xzf");
+
     let file = |path: &str| {
         (
             path.split_once('/').unwrap().1.to_owned(),
             std::fs::read_to_string(dir.path().join(path)).unwrap(),
         )
     };
-    String::from_utf8(tar.stdout).unwrap().lines().map(file).collect()
+    tar("-tzf").lines().map(file).collect()
 }
 
 /// Returns the string's character codes as they'd appear in an Erlang list.

@@ -46,7 +46,7 @@ fn the_plan_says_if_the_liveness_probe_rules_out_a_watchdog() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "the script reads /proc")]
+#[ignore = "needs /proc; tests/run includes it"]
 fn a_restarted_script_ends_the_earlier_attempt_and_succeeds_only_once() {
     const WRAPPER: &str = include_str!("../../../src/operations/backup/restartable.sh");
     let dir = tempfile::tempdir().unwrap();

@@ -1,9 +1,7 @@
 //! Plants canary secrets everywhere `mqctl bundle` reads, and checks that none reaches the archive.
 
-use std::io::Write as _;
-use std::process::{Command, Stdio};
-
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use super::{BUNDLE, files};
 use crate::canaries::{self, character_codes, in_many_forms};
@@ -49,10 +47,7 @@ fn all_lines() -> Vec<String> {
 }
 
 pub fn hash(text: &str) -> String {
-    let mut child =
-        Command::new("sha256sum").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
-    String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap()[..64].to_owned()
+    hex::encode(Sha256::digest(text))
 }
 
 fn pod() -> Value {

@@ -61,7 +61,12 @@ fn send(port: u16, request: &str) -> TcpStream {
 fn first_client_after_a_restart_reaches_the_new_pod() {
     let world = world();
     let (_connection, port) = connect(&world, "1m");
-    assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "mqctl listens on one address only");
+
+    // macOS drops packets for this address instead of refusing them.
+    let elsewhere =
+        TcpStream::connect_timeout(&([127, 0, 0, 2], port).into(), Duration::from_secs(1));
+    assert!(elsewhere.is_err(), "mqctl listens on one address only");
+
     assert_eq!(read_to_string(send(port, "a")).unwrap(), "first: a");
     assert_eq!(read_to_string(send(port, "b")).unwrap(), "first: b");
     let first = wait_for_text(&world, "forwards", "\n");

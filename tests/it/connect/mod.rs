@@ -158,7 +158,8 @@ fn exec_passes_sigterm_to_the_command() {
 fn ui_gives_the_password_to_the_clipboard_only() {
     let world = world();
     add_script(&world, "bin/wl-copy", "exit 1");
-    for program in ["xclip", "xdg-open"] {
+    let open = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
+    for program in ["xclip", open] {
         add_script(&world, &format!("bin/{program}"), r#"echo "$* < $(/bin/cat)" >"$0.call""#);
     }
     let _connection = Connection::start(&world, &["--ui", "-o", "json"]);
@@ -170,7 +171,7 @@ fn ui_gives_the_password_to_the_clipboard_only() {
         format!("-selection clipboard < {PASSWORD}\n")
     );
     assert_eq!(
-        without_ports(&wait_for_text(&world, "bin/xdg-open.call", "\n")),
+        without_ports(&wait_for_text(&world, &format!("bin/{open}.call"), "\n")),
         "http://127.0.0.1:PORT < \n"
     );
 }

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use crate::fixtures::processes::add_fake_timeout;
 use crate::fixtures::releases::unmanaged_release;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
@@ -124,9 +125,12 @@ fn keeps_the_tool_from_creating_the_cookie_of_the_broker() {
     let world = World::installed();
     let run = ctl(&world, "-- status").assert_exit(0);
     let script = run.calls.last().unwrap().args.iter().find(|word| word.contains("exec timeout"));
+
+    add_fake_timeout(&world.path("bin"));
     let home_of_tool = || {
         let mut shell = Command::new("sh");
         shell.args(["-c", script.unwrap(), "sh", "60", "printenv", "HOME"]);
+        shell.env("PATH", format!("{}:/usr/bin:/bin", world.path("bin").display()));
         String::from_utf8(shell.env("HOME", world.path("home")).output().unwrap().stdout).unwrap()
     };
 

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use regex::Regex;
 use rexpect::process::WaitStatus;
 
 use super::pages::all_pages;
@@ -99,9 +100,8 @@ fn commands(block: &str) -> Vec<Stop> {
 }
 
 /// Returns the commands that failed.
-fn run_page(file: &str) -> Vec<String> {
-    let page = Page::read(file);
-    let parts: Vec<&str> = page.0.split("\n```").collect();
+fn run_page(file: &str, text: &str) -> Vec<String> {
+    let parts: Vec<&str> = text.split("\n```").collect();
     let mut world = reachable_release();
     let mut failed = Vec::new();
     for text_and_block in parts.chunks_exact(2) {
@@ -121,10 +121,26 @@ fn run_page(file: &str) -> Vec<String> {
     failed
 }
 
+/// Returns the path and the text of each page.
+fn pages() -> impl Iterator<Item = (String, String)> {
+    let mut files = all_pages();
+    files.retain(|file| !TESTED_ELSEWHERE.iter().any(|start| file.starts_with(start)));
+    files.into_iter().map(|file| (file.clone(), Page::read(&file).0))
+}
+
 #[test]
 fn documented_commands_work() {
-    let mut pages = all_pages();
-    pages.retain(|file| !TESTED_ELSEWHERE.iter().any(|start| file.starts_with(start)));
-    let failed: Vec<String> = pages.iter().flat_map(|file| run_page(file)).collect();
+    // Not every machine has jq, so the next test covers its filters.
+    let jq = Regex::new(r"\| jq .*").unwrap();
+    let failed: Vec<String> =
+        pages().flat_map(|(file, text)| run_page(&file, &jq.replace_all(&text, "| cat"))).collect();
+    assert!(failed.is_empty(), "{failed:#?}");
+}
+
+#[test]
+#[ignore = "needs jq; tests/run includes it"]
+fn documented_jq_filters_work() {
+    let with_jq = pages().filter(|(_, text)| text.contains("| jq "));
+    let failed: Vec<String> = with_jq.flat_map(|(file, text)| run_page(&file, &text)).collect();
     assert!(failed.is_empty(), "{failed:#?}");
 }

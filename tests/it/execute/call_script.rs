@@ -8,6 +8,7 @@ use mqctl::kube::target::Target;
 use mqctl::rabbitmq::definitions;
 use mqctl::system::secret::SecretStore;
 
+use crate::fixtures::processes::add_fake_timeout;
 use crate::harness::world::World;
 
 const ANSWERS: &str = r#"printf 'mqctl-result %s\n{ok, ok}' "$(printf '"by erl_call"' | base64)""#;
@@ -34,14 +35,15 @@ fn call(erl_call: &str, variables: &[(&str, &str)]) -> (i32, String) {
         std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o755)).unwrap();
     }
     std::fs::write(container.path().join(".erlang.cookie"), "OFTHEFILE").unwrap();
+    add_fake_timeout(container.path());
 
     let stdin = definitions::export().on(&Target::default(), "q-0").stdin;
-    // Other tests on this machine may run brokers with TLS, and it may have its own Erlang.
+    // Keep this machine's processes and Erlang out of it. `$FLAGS` is the broker's command line.
     let script = String::from_utf8(stdin.fill(&SecretStore::default()).unwrap().to_vec()).unwrap();
     std::fs::write(
         container.path().join("script"),
         script
-            .replace("/proc/[0-9]*/cmdline", "/proc/$$/environ")
+            .replace("cat /proc/[0-9]*/cmdline", r"printf '%s\000' beam.smp $FLAGS")
             .replace("command -v erl_call", "false"),
     )
     .unwrap();

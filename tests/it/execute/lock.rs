@@ -48,7 +48,7 @@ fn has_reread_lease(world: &World) -> bool {
 fn killed() -> World {
     let world = World::with_secrets();
     world.write("kill/after", "helm upgrade *\n");
-    let mut shell = world.shell("\"$0\" \"$@\" 9>&1 >/dev/null", &INSTALL);
+    let mut shell = world.shell("\"$0\" \"$@\" 9>&1 >/dev/null; exit $?", &INSTALL);
     world.transcribe(&INSTALL, shell.env("USER", "ci")).assert_exit(128 + 9);
     world
 }

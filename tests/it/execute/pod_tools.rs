@@ -28,6 +28,7 @@ fn shell(script: &str) -> Command {
 }
 
 #[test]
+#[ignore = "needs /proc and GNU tools; tests/run includes it"]
 fn a_guard_fails_without_its_tool() {
     let volume = tempfile::tempdir().unwrap();
     let copy = [".", volume.path().to_str().unwrap()];
@@ -56,7 +57,7 @@ fn the_start_gate_names_a_missing_tool() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "the script needs setsid")]
+#[ignore = "needs setsid; tests/run includes it"]
 fn a_time_limit_ends_the_whole_command_with_busybox() {
     let like_busybox = r#"[ "$1" = -s ] || exit 1
         (sleep "$3"; kill -"$2" $$) >/dev/null 2>&1 &

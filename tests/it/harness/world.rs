@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
+use nix::sys::stat::{Mode, umask};
 use serde_json::{Value, json};
 use stand_in::{Call, Reply, Rule};
 use tempfile::TempDir;
@@ -33,7 +34,7 @@ const STAND_IN: &str = env!("CARGO_BIN_EXE_stand-in");
 impl World {
     /// Creates an empty cluster and the profile `prodmq`, without secrets.
     pub fn new() -> Self {
-        let world = Self { root: tempfile::tempdir().unwrap() };
+        let world = Self::empty();
         for dir in ["home", "work/profiles", "bin", "rules", "cluster", "chart", "kill"] {
             fs::create_dir_all(world.path(dir)).unwrap();
         }
@@ -48,6 +49,15 @@ impl World {
         });
         objects::PODS.iter().for_each(|pod| world.chart_pod(pod));
         world
+    }
+
+    fn empty() -> Self {
+        // Transcripts show the mode of each new file.
+        umask(Mode::S_IWGRP | Mode::S_IWOTH);
+
+        // On macOS, this path contains a symlink, so mqctl would know the root by another name.
+        let parent = std::env::temp_dir().canonicalize().unwrap();
+        Self { root: tempfile::tempdir_in(parent).unwrap() }
     }
 
     fn chart_pod(&self, pod: &str) {
@@ -84,7 +94,7 @@ impl World {
 
     /// Creates an environment with the same cluster, files and rules.
     pub fn copy(&self) -> Self {
-        let copy = Self { root: tempfile::tempdir().unwrap() };
+        let copy = Self::empty();
         let mut cp = Command::new("cp");
         assert!(cp.arg("-a").arg(self.path(".")).arg(copy.path("")).status().unwrap().success());
         copy
@@ -289,7 +299,7 @@ impl World {
 
     /// Waits for mqctl and all of its child processes to exit, since they all hold the pipe open.
     pub fn run_with_children(&self, args: &[&str]) -> Transcript {
-        self.transcribe(args, &mut self.shell("\"$0\" \"$@\" 9>&1 >/dev/null", args))
+        self.transcribe(args, &mut self.shell("\"$0\" \"$@\" 9>&1 >/dev/null; exit $?", args))
     }
 
     /// Runs mqctl and kills it at the first matching command. `moment` is `kill/before` or
@@ -421,11 +431,13 @@ impl World {
         }
     }
 
-    /// Removes everything that differs between runs and builds.
+    /// Removes everything that differs between runs, builds and platforms.
     fn normalize(&self, bytes: &[u8]) -> String {
         let text =
             String::from_utf8_lossy(bytes).replace(&*self.root.path().to_string_lossy(), "~");
         let text = text.replace(&*CHART_DIGEST, "CHART");
+        // Linux refuses connections to an unused loopback address, while macOS ignores them.
+        let text = text.replace("127.0.0.1: connection timed out", "127.0.0.1: connection refused");
         let normalize = |line| without_date(&without_varying_fields(&without_time(line)));
         let lines: Vec<String> = text.split('\n').map(normalize).collect();
         lines.join("\n")

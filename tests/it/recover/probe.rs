@@ -27,6 +27,9 @@ fn found_where(files: &[&str], happens: impl FnOnce(&Path)) -> (String, String) 
     fs::set_permissions(volume.path(), Permissions::from_mode(0o755)).unwrap();
     happens(volume.path());
     let (node, elsewhere) = read(volume.path());
+
+    // Only root could delete a directory that the test has made unreadable.
+    Command::new("chmod").args(["-R", "u+rwx"]).arg(volume.path()).status().unwrap();
     (node, elsewhere.replace(&volume.path().display().to_string(), "VOLUME"))
 }
 
@@ -37,7 +40,7 @@ fn read(volume: &Path) -> (String, String) {
         format!("pod=q-0\nplace={at}/nodes\nvolume={at}\npods=\nvm=no\nquestion=\n{PROBE}");
     let mut sh = Command::new("sh");
     sh.args(["-c", &script]).env_clear().env("PATH", "/usr/bin:/bin").current_dir("/");
-    if fs::metadata("/proc/self").unwrap().uid() == 0 {
+    if volume.metadata().unwrap().uid() == 0 {
         sh.uid(65534).gid(65534);
     }
     let said = String::from_utf8(sh.output().unwrap().stdout).unwrap();
@@ -142,9 +145,13 @@ fn ignores_a_cookie_that_an_earlier_chart_left_on_the_volume() {
     fs::write(&cookie, "outdated").unwrap();
     fs::set_permissions(cookie, Permissions::from_mode(0o660)).unwrap();
 
+    // The script is written for Linux, and BSD's `stat` takes other flags.
+    let stat = r#"stat() { command stat "$@" || command stat -f %Lp "$3"; }"#;
+
     // In a helper pod, the image's home directory is the volume.
     let finds_cookie = |home: &str| {
-        let script = format!("pod=q-0\nplace=$HOME\nvolume=$HOME\nhome={home}\nvm=no\n{PROBE}");
+        let script =
+            format!("pod=q-0\nplace=$HOME\nvolume=$HOME\nhome={home}\nvm=no\n{stat}\n{PROBE}");
         let mut sh = Command::new("sh");
         sh.args(["-c", &script]).env("HOME", volume.path());
         String::from_utf8(sh.output().unwrap().stdout).unwrap().contains("@@ cookie-mode\n660")

@@ -140,9 +140,13 @@ fn a_path_from_the_cluster_is_no_code_in_a_script() {
     }
 }
 
-/// Without a limit, a buggy mqctl could use up all of the machine's memory.
+/// Without a limit, a buggy mqctl could use up all of the machine's memory. macOS may reject the
+/// limit, which the tests don't depend on.
 fn run_with_little_memory(world: &World, args: &[&str]) -> Transcript {
-    world.transcribe(args, &mut world.shell("ulimit -d 2000000; exec \"$0\" \"$@\"", args))
+    world.transcribe(
+        args,
+        &mut world.shell("ulimit -d 2000000 2>/dev/null; exec \"$0\" \"$@\"", args),
+    )
 }
 
 #[test]

@@ -9,6 +9,7 @@ use insta::assert_snapshot;
 use rexpect::process::WaitStatus;
 use rexpect::session::spawn_command;
 
+use crate::fixtures::processes::{has_ended, until};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{COOKIE, PASSWORD, PODS, base64};
 use crate::harness::world::World;
@@ -168,19 +169,7 @@ fn followers(world: &World) -> Vec<String> {
 fn all_gone(world: &World, count: usize) {
     let pids = followers(world);
     assert_eq!(pids.len(), count, "{pids:?}");
-    let runs = |pid: &&String| {
-        std::fs::read_to_string(format!("/proc/{pid}/stat"))
-            .is_ok_and(|stat| !stat.contains(") Z "))
-    };
-    let end = Instant::now() + Duration::from_secs(10);
-    while pids.iter().any(|pid| runs(&pid)) {
-        assert!(
-            Instant::now() < end,
-            "left behind: {:?}",
-            pids.iter().filter(runs).collect::<Vec<_>>()
-        );
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    until("the end of every kubectl", || pids.iter().all(|pid| has_ended(pid)).then_some(()));
 }
 
 /// Follows the logs and reads this many lines.
