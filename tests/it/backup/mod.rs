@@ -4,7 +4,6 @@ mod delays;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
-use sha2::Digest as _;
 
 use crate::fixtures::backups::{
     BACKUP_ID, BACKUP_SETTINGS, answer_with_data, backup_note, broker_data, ready_for_backup,

@@ -78,7 +78,7 @@ fn imports_definitions_on_the_first_install_only() {
         imported[0]
     );
     let again = world.run(&INSTALL).assert_exit(0);
-    assert_eq!(self::imported(&again), Vec::<String>::new(), "{again}");
+    assert_eq!(imported_definitions(&again), Vec::<String>::new(), "{again}");
 }
 
 #[test]

@@ -3,8 +3,6 @@
 mod closed_ports;
 mod other_commands;
 
-use std::io::{Read as _, Write as _};
-
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 

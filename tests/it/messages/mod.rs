@@ -1,6 +1,5 @@
 //! `mqctl queues peek`, `queues move` and `queues purge`.
 
-use base64::Engine as _;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 

@@ -4,7 +4,6 @@ use std::fs;
 
 use insta::assert_snapshot;
 use mqctl::helm::record::ReleaseRecord;
-use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::without_secrets;

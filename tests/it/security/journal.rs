@@ -5,7 +5,7 @@ use mqctl::live::discovery::Workloads;
 use serde_json::{Value, json};
 
 use crate::fixtures::brokers::with_doctor_probes;
-use crate::fixtures::cluster::{edit_object, stateful_set_with_policy};
+use crate::fixtures::cluster::stateful_set_with_policy;
 use crate::fixtures::commands::DOCTOR;
 use crate::fixtures::outages::ordered_deadlock;
 use crate::fixtures::releases::wanting_more_memory;

@@ -1,8 +1,5 @@
 //! Helm records with an API that the cluster does not serve. mqctl finds them before it runs Helm.
 
-use std::io::Write as _;
-
-use base64::Engine as _;
 use insta::assert_snapshot;
 use serde_json::json;
 
