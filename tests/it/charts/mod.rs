@@ -3,10 +3,10 @@
 mod builtin;
 mod dead_values;
 mod export;
-pub mod external;
+mod external;
 mod families;
 mod gitops;
-pub mod operator;
+mod operator;
 mod ordered_start;
 mod pitfalls;
 mod references;

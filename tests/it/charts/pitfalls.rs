@@ -9,8 +9,9 @@ use crate::fixtures::charts::{
     before_external_install, external_release, rendered_manifest, rendered_revision,
     use_external_chart,
 };
-use crate::fixtures::cluster::stateful_set_with_policy;
-use crate::fixtures::plain_helm::{self, FILE, text};
+use crate::fixtures::cluster::{read_file, stateful_set_with_policy};
+use crate::fixtures::plain_helm::{self, IMPORT_STABLE, installed_by_helm};
+use crate::fixtures::releases::PROFILE_FILE;
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
@@ -54,7 +55,7 @@ fn fed(run: &Transcript, word: &str) -> Value {
 
 /// Adds a line to the profile.
 fn saying(world: &World, more: &str) {
-    let text = text(world, FILE);
+    let text = read_file(world, PROFILE_FILE);
     world.profile("prodmq", &format!("{text}{more}\n"));
 }
 
@@ -87,7 +88,7 @@ fn keeps_digits_as_text() {
         let values = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
         let tree = if family == "stable" { "rabbitmq" } else { "auth" };
         assert_eq!(values[tree]["username"], json!("1e3"), "{family}");
-        let secret = text(&world, "cluster/secret.prodmq-mqctl-credentials");
+        let secret = read_file(&world, "cluster/secret.prodmq-mqctl-credentials");
         for kept in [base64(cookie), base64(password), base64("1e3")] {
             assert!(secret.contains(&format!(":\"{kept}\"")), "{family}: {secret}");
         }
@@ -189,7 +190,7 @@ fn rotates_without_helm() {
         assert!(run.plan_changes().iter().all(|call| call.program == "kubectl"), "{family}: {run}");
         let old = format!("\"rabbitmq-password\":\"{}\"", base64(PASSWORD));
         assert!(
-            !text(&world, "cluster/secret.prodmq-mqctl-credentials").contains(&old),
+            !read_file(&world, "cluster/secret.prodmq-mqctl-credentials").contains(&old),
             "{family}"
         );
     }
@@ -207,18 +208,18 @@ fn finds_the_default_user_of_groundhog2k() {
         "./charts/groundhog2k-like",
         "--yes",
     ];
-    let world = plain_helm::plain(&plain_helm::groundhog2k(&json!({"value": "user"})));
+    let world = installed_by_helm(&plain_helm::groundhog2k(&json!({"value": "user"})));
     world.remove("cluster/secret.prodmq");
     world.run(&init).assert_exit(0);
-    let profile = text(&world, FILE);
+    let profile = read_file(&world, PROFILE_FILE);
     assert!(
         profile.contains("\n  username: user ") && !profile.contains("authentication"),
         "{profile}"
     );
-    let world = plain_helm::plain(&plain_helm::groundhog2k(&Value::Null));
+    let world = installed_by_helm(&plain_helm::groundhog2k(&Value::Null));
     world.remove("cluster/secret.prodmq");
     world.run(&init).assert_exit(0);
-    assert!(text(&world, FILE).contains("\n  username: guest "));
+    assert!(read_file(&world, PROFILE_FILE).contains("\n  username: guest "));
 }
 
 /// 1
@@ -227,14 +228,14 @@ fn imports_and_reports_values_that_the_chart_ignores() {
     let mut family = plain_helm::stable();
     family.given["replicaCount"] = 5.into();
     family.given["service"]["managerNodePort"] = 30673.into();
-    let world = plain_helm::plain(&family);
+    let world = installed_by_helm(&family);
     world.write("unread-values", "/replicaCount /service/managerNodePort");
-    let run = world.run(&plain_helm::STABLE).assert_exit(0);
+    let run = world.run(&IMPORT_STABLE).assert_exit(0);
     for path in ["replicaCount", "service.managerNodePort"] {
         let said = format!("`values.{path}` has no effect on this chart");
         assert!(run.output().contains(&said), "{path}: {run}");
     }
-    let profile = text(&world, FILE);
+    let profile = read_file(&world, PROFILE_FILE);
     assert!(
         profile.contains("replicaCount") && profile.contains("type: LoadBalancer"),
         "{profile}"
@@ -246,7 +247,8 @@ fn imports_and_reports_values_that_the_chart_ignores() {
 fn secret_has_the_keys_of_all_families() {
     let world = installed("bitnami");
     let secret: Value =
-        serde_json::from_str(&text(&world, "cluster/secret.prodmq-mqctl-credentials")).unwrap();
+        serde_json::from_str(&read_file(&world, "cluster/secret.prodmq-mqctl-credentials"))
+            .unwrap();
     for (key, held) in [
         ("rabbitmq-password", PASSWORD),
         ("rabbitmq-erlang-cookie", COOKIE),
@@ -321,8 +323,8 @@ fn sets_the_complete_image() {
     let digest = format!("4.3.8-management@sha256:{}", "0a".repeat(32));
     for (family, ..) in FAMILIES {
         let world = fresh(family);
-        let profile =
-            text(&world, FILE).replace("repository: rabbitmq", "repository: hub.example/mq");
+        let profile = read_file(&world, PROFILE_FILE)
+            .replace("repository: rabbitmq", "repository: hub.example/mq");
         world.profile("prodmq", &profile.replace("4.3.8-management", &digest));
         let values = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
         let image = json!({"registry": "hub.example", "repository": "mq", "tag": digest});
@@ -335,7 +337,8 @@ fn sets_the_complete_image() {
 fn rejects_unsupported_rabbitmq_upgrades_on_each_chart() {
     for (family, ..) in FAMILIES {
         let world = installed(family);
-        let profile = text(&world, FILE).replace("4.3.8-management", "3.13.7-management");
+        let profile =
+            read_file(&world, PROFILE_FILE).replace("4.3.8-management", "3.13.7-management");
         world.profile("prodmq", &profile);
         let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
         run.assert_unchanged();

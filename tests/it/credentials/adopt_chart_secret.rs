@@ -4,13 +4,15 @@ use insta::assert_snapshot;
 
 use crate::fixtures::assertions::assert_not_leaked;
 use crate::fixtures::charts::use_external_chart;
-use crate::fixtures::plain_helm::{Family, SECRET, bitnami, plain, stable, text};
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::credentials::CREDENTIALS_SECRET;
+use crate::fixtures::plain_helm::{Family, bitnami, installed_by_helm, stable};
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{SECRETS_FILE, World};
 
 /// Writes a profile as a user would.
 fn by_hand(family: &Family) -> World {
-    let world = plain(family);
+    let world = installed_by_helm(family);
     world.remove("work/charts");
     use_external_chart(&world, family.chart, "");
     world
@@ -28,8 +30,8 @@ fn adopts_credentials_from_the_secret_of_the_chart() {
         for secret in [PASSWORD, COOKIE] {
             assert_not_leaked(secret, &run);
             assert!(
-                text(&world, SECRETS_FILE).contains(secret)
-                    && text(&world, SECRET).contains(&objects::base64(secret))
+                read_file(&world, SECRETS_FILE).contains(secret)
+                    && read_file(&world, CREDENTIALS_SECRET).contains(&objects::base64(secret))
             );
         }
         world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
@@ -47,8 +49,8 @@ fn adopts_the_secret_of_a_deleted_release() {
     gone.iter().for_each(|file| world.remove(&format!("cluster/{file}")));
     let run = world.run(&["credentials", "adopt", "prodmq", "--yes"]).assert_exit(0);
     assert!(
-        text(&world, SECRETS_FILE).contains(PASSWORD)
-            && text(&world, SECRETS_FILE).contains(COOKIE),
+        read_file(&world, SECRETS_FILE).contains(PASSWORD)
+            && read_file(&world, SECRETS_FILE).contains(COOKIE),
         "{run}"
     );
     assert_snapshot!(run.output(), @"

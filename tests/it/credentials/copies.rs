@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::fixtures::plain_helm::text;
+use crate::fixtures::cluster::read_file;
 use crate::harness::objects::{PASSWORD, base64};
 use crate::harness::world::{SECRETS_FILE, World};
 
@@ -15,7 +15,7 @@ fn add_secret(world: &World, metadata: &Value, key: &str, content: &str) {
 }
 
 fn password(world: &World) -> String {
-    let secrets: Value = serde_yaml::from_str(&text(world, SECRETS_FILE)).unwrap();
+    let secrets: Value = serde_yaml::from_str(&read_file(world, SECRETS_FILE)).unwrap();
     secrets["password"].as_str().unwrap().to_owned()
 }
 

@@ -1,13 +1,13 @@
 //! `mqctl credentials`, and how mqctl keeps the Erlang cookie and the password secret.
 
-pub mod adopt;
+mod adopt;
 mod adopt_chart_secret;
 mod adopt_new_password;
-pub mod bindings;
-pub mod certificate;
+mod bindings;
+mod certificate;
 mod command_approval;
 mod copies;
-pub mod leaks;
+mod leaks;
 mod linked_file;
 mod manual_password;
 mod retired;

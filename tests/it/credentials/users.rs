@@ -4,13 +4,13 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::fixtures::assertions::{assert_refusal, assert_refusal_without_calls};
+use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::migrations::ready_to_migrate;
 use crate::harness::objects::{self, PODS, base64};
 use crate::harness::world::{PROFILE, World};
 
 const PASSWORD: &str = "canary-of-orders";
 const OWNER: &str = "mqctl:rabbitmq/prodmq";
-const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
 const USERS: &str = "users:
 - name: orders
   password: {secret: {name: apps, key: orders}}

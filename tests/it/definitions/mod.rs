@@ -4,7 +4,7 @@ mod backup;
 mod changed;
 mod diff;
 mod invalid;
-pub mod sync;
+mod sync;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};

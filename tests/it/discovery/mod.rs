@@ -10,7 +10,7 @@ use crate::harness::objects::{self, PASSWORD};
 use crate::harness::world::{PROFILE, World};
 
 mod fixes;
-pub mod gitops;
+mod gitops;
 mod login;
 
 #[test]

@@ -2,23 +2,23 @@
 
 mod alarms;
 mod blank_volume;
-pub mod causes;
+mod causes;
 mod client_path;
 mod declared;
-pub mod drain;
+mod drain;
 mod failing_now;
-pub mod findings;
+mod findings;
 mod force_boot_leftovers;
 mod forged_logs;
 mod guesses;
 mod healthy;
-pub mod known_messages;
+mod known_messages;
 mod lasting_fixes;
 mod latent_problems;
 mod nodes;
 mod one_verdict;
 mod remedies;
-pub mod scenarios;
+mod scenarios;
 mod symptoms;
 mod unknown_failures;
 

@@ -13,7 +13,7 @@ use crate::fixtures::cluster::stateful_set_with_policy;
 use crate::fixtures::migrations::prepare_migration;
 use crate::fixtures::network::LOAD_BALANCER_IP;
 use crate::fixtures::outages::{WAITING_VM, mnesia_probe};
-use crate::fixtures::plain_helm::{Family, plain, stable};
+use crate::fixtures::plain_helm::{Family, installed_by_helm, stable};
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
 use crate::harness::world::World;
 use crate::program;
@@ -83,7 +83,7 @@ fn nodes(world: &World, dir: &str, count: usize) {
 
 /// The release that the Makefile installed, and the objects for the first upgrade.
 fn world(family: &Family) -> World {
-    let world = plain(family);
+    let world = installed_by_helm(family);
     for dir in ["cluster", "chart"] {
         ["pod.prodmq-2", "answer.prodmq-2"]
             .iter()

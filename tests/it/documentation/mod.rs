@@ -10,5 +10,5 @@ mod pipelines;
 mod profile_reference;
 mod profiles;
 mod scripts;
-pub mod states;
+mod states;
 mod tour;

@@ -15,7 +15,7 @@ use crate::fixtures::outages::{
     all_brokers_waiting, ordered_deadlock, two_brokers_given_up, two_nodes_lost,
     unmanaged_deadlock, with_damaged_file,
 };
-use crate::fixtures::plain_helm::{bitnami, plain, stable};
+use crate::fixtures::plain_helm::{bitnami, installed_by_helm, stable};
 use crate::fixtures::queues::{
     with_messages, with_recorded_queues, with_removed_queue, with_replaceable_broker,
 };
@@ -52,7 +52,7 @@ pub fn given(state: &str) -> World {
         "a release without a profile" => unmanaged_release(),
         "a full shutdown without a profile" => unmanaged_deadlock(),
         "a values file" => with_values_file(),
-        "a release of Helm alone" => installed_by_helm(),
+        "a release of Helm alone" => ready_to_import(),
         "a release of another chart" => ready_to_migrate(),
         "a release of the operator" => operator_release(),
         _ => panic!("unknown state `{state}`"),
@@ -82,9 +82,9 @@ fn with_values_file() -> World {
     world
 }
 
-fn installed_by_helm() -> World {
+fn ready_to_import() -> World {
     let family = stable();
-    let world = plain(&family);
+    let world = installed_by_helm(&family);
     world.remove("work/charts");
     std::fs::create_dir(world.path("work/charts")).unwrap();
     symlink(format!("{CHARTS}/stable-like"), world.path("work/charts/rabbitmq")).unwrap();

@@ -1,9 +1,9 @@
 //! Errors shared by several commands. The tests check the message, the exit code and that nothing
 //! changed.
 
-pub mod cluster_failures;
+mod cluster_failures;
 mod invalid_environment;
-pub mod invalid_input;
+mod invalid_input;
 mod refusals;
 mod special_files;
 mod unreadable_objects;

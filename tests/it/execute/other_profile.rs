@@ -4,7 +4,8 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use crate::fixtures::brokers::with_doctor_probes;
-use crate::fixtures::plain_helm::{STABLE, plain, stable, text};
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::plain_helm::{IMPORT_STABLE, installed_by_helm, stable};
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS, base64};
 use crate::harness::world::{PROFILE, World};
 
@@ -65,14 +66,14 @@ fn the_release_keeps_its_profile_until_a_purge() {
 
 #[test]
 fn a_takeover_records_the_profile_before_any_upgrade() {
-    let world = plain(&stable());
-    world.run(&STABLE).assert_exit(0);
+    let world = installed_by_helm(&stable());
+    world.run(&IMPORT_STABLE).assert_exit(0);
     assert_eq!(world.journal()["profile"], "prodmq");
 }
 
 #[test]
 fn a_command_without_a_profile_is_not_affected() {
-    let world = plain(&stable());
+    let world = installed_by_helm(&stable());
     world.record("profile", &json!("production"));
 
     world.run(&["stop", "rabbitmq/prodmq", "--yes"]).assert_exit(0);
@@ -127,7 +128,8 @@ fn any_other_mismatch_points_to_the_context_too() {
 fn doctor_points_to_the_context_if_the_password_is_rejected() {
     let world = with_doctor_probes(production());
     for file in PODS.map(|pod| format!("cluster/probe.{pod}")) {
-        world.write(&file, &text(&world, &file).replace(r#""login":true"#, r#""login":false"#));
+        world
+            .write(&file, &read_file(&world, &file).replace(r#""login":true"#, r#""login":false"#));
     }
     add_dev_profile(&world, "credentials: {password: {env: DEV_PASSWORD}}\n");
 

@@ -285,7 +285,7 @@ fn events(reason: &str, message: &str) -> String {
 }
 
 /// Returns the Service from the cluster.
-pub fn live(world: &World) -> Value {
+fn live(world: &World) -> Value {
     let text = std::fs::read_to_string(world.path("cluster/service.prodmq-external")).unwrap();
     serde_json::from_str(&text).unwrap()
 }

@@ -5,8 +5,9 @@ use std::fs;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::fixtures::plain_helm::{FILE, bitnami, plain, stable, text};
-use crate::fixtures::releases::before_init;
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::plain_helm::{bitnami, installed_by_helm, stable};
+use crate::fixtures::releases::{PROFILE_FILE, before_init};
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
@@ -17,11 +18,11 @@ const WITH_CHART: [&str; 5] = ["init", "prodmq", "--yes", "--chart", "./charts/b
 fn restored(world: &World) -> String {
     fs::remove_dir_all(world.path("work/profiles")).unwrap();
     assert!(world.run(&INIT).assert_exit(0).changes().is_empty());
-    text(world, FILE)
+    read_file(world, PROFILE_FILE)
 }
 
 fn change_stateful_set(world: &World, change: impl Fn(&mut Value)) {
-    let mut set = serde_json::from_str(&text(world, "cluster/statefulset.prodmq")).unwrap();
+    let mut set = serde_json::from_str(&read_file(world, "cluster/statefulset.prodmq")).unwrap();
     change(&mut set);
     world.object("statefulset.prodmq", &set);
 }
@@ -31,9 +32,9 @@ fn restores_the_profile_of_the_last_change() {
     let world = before_init();
     world.run(&INIT).assert_exit(0);
     world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    let (first, secrets) = (text(&world, FILE), text(&world, SECRETS_FILE));
+    let (first, secrets) = (read_file(&world, PROFILE_FILE), read_file(&world, SECRETS_FILE));
     assert_eq!(restored(&world), first);
-    assert_eq!(text(&world, SECRETS_FILE), secrets);
+    assert_eq!(read_file(&world, SECRETS_FILE), secrets);
 
     let second = format!("{first}configuration: heartbeat = 20 # for the shop\n");
     world.profile("prodmq", &second);
@@ -80,7 +81,7 @@ fn a_forged_record_runs_no_command_and_names_no_other_release() {
 
 #[test]
 fn refuses_the_flags_of_a_new_release() {
-    let world = plain(&stable());
+    let world = installed_by_helm(&stable());
     assert_snapshot!(world.run(&["init", "prodmq", "--replicas", "1", "--yes"]).output(), @"
     $ mqctl init prodmq --replicas 1 --yes   [exit 64]
     error: `prodmq` already exists in namespace `rabbitmq`, but the flags describe a new release; nothing was changed
@@ -96,7 +97,7 @@ fn knows_where_the_public_charts_are() {
     for (family, error) in
         [(stable(), "Error: repo stable not found"), (bitnami(), "Error: no such host")]
     {
-        let world = plain(&family);
+        let world = installed_by_helm(&family);
         world.respond("helm show *", 1, "", error);
         outputs.push(world.run(&INIT).output());
     }
@@ -119,7 +120,7 @@ fn knows_where_the_public_charts_are() {
 
 #[test]
 fn names_the_dependency_of_a_wrapper_chart() {
-    let world = plain(&bitnami());
+    let world = installed_by_helm(&bitnami());
     let set = bitnami().stateful_set("prodmq");
     world.write(
         "cluster/manifest",
@@ -138,7 +139,7 @@ fn names_the_dependency_of_a_wrapper_chart() {
 
 #[test]
 fn refuses_a_stateful_set_without_helm() {
-    let world = plain(&bitnami());
+    let world = installed_by_helm(&bitnami());
     world.remove("cluster/release");
     let run = world.run(&["--namespace", "rabbitmq", "init", "prodmq", "--yes"]).assert_exit(78);
     assert_snapshot!(run.output(), @"
@@ -156,16 +157,16 @@ fn refuses_a_stateful_set_without_helm() {
 fn takes_over_the_user_guest() {
     let mut family = bitnami();
     family.given["auth"]["username"] = "guest".into();
-    let world = plain(&family);
+    let world = installed_by_helm(&family);
     world.run(&WITH_CHART).assert_exit(0);
-    assert!(text(&world, FILE).contains("username: guest"));
+    assert!(read_file(&world, PROFILE_FILE).contains("username: guest"));
 }
 
 #[test]
 fn finds_credentials_behind_env_from() {
     let mut family = bitnami();
     family.given["auth"] = json!({"username": "user"});
-    let world = plain(&family);
+    let world = installed_by_helm(&family);
     let mut secret = objects::named("Secret", "login");
     secret["data"] =
         json!({"RABBITMQ_PASSWORD": base64(PASSWORD), "RABBITMQ_ERL_COOKIE": base64(COOKIE)});
@@ -179,7 +180,7 @@ fn finds_credentials_behind_env_from() {
     });
 
     world.run(&WITH_CHART).assert_exit(0);
-    assert!(text(&world, SECRETS_FILE).contains(PASSWORD));
+    assert!(read_file(&world, SECRETS_FILE).contains(PASSWORD));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::fixtures::charts::CHARTS;
 use crate::fixtures::cluster::read_file;
-use crate::fixtures::plain_helm::{bitnami, plain};
+use crate::fixtures::plain_helm::{bitnami, installed_by_helm};
 use crate::fixtures::releases::{PROFILE_FILE, before_init};
 use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
@@ -181,7 +181,7 @@ fn a_dead_value_is_reported_in_the_users_own_file() {
 
 #[test]
 fn a_live_release_is_taken_over_with_the_hinted_command() {
-    let world = plain(&bitnami());
+    let world = installed_by_helm(&bitnami());
     let refusal = init(&world, "").assert_exit(64);
 
     let (_, hint) = refusal.stderr.split_once("hint: mqctl ").unwrap();

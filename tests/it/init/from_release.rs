@@ -6,9 +6,13 @@ use serde_json::Value;
 
 use crate::fixtures::assertions::assert_not_leaked;
 use crate::fixtures::charts::external_release;
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::credentials::CREDENTIALS_SECRET;
 use crate::fixtures::plain_helm::{
-    FILE, SECRET, STABLE, answers, bare, bitnami, history, plain, stable, text,
+    IMPORT_STABLE, add_helm_responses, bitnami, helm_history, installed_by_helm, stable,
+    without_helm_responses,
 };
+use crate::fixtures::releases::PROFILE_FILE;
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::transcript::Transcript;
@@ -16,7 +20,7 @@ use crate::harness::world::{SECRETS_FILE, World};
 
 /// Returns the profile lines that aren't commented out.
 pub fn fields(world: &World) -> String {
-    let text = text(world, FILE);
+    let text = read_file(world, PROFILE_FILE);
     let said = text.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     said.map(|line| line.split(" #").next().unwrap().trim_end()).collect::<Vec<_>>().join("\n")
 }
@@ -26,13 +30,13 @@ pub fn fields(world: &World) -> String {
 fn canaries(world: &World, run: &Transcript) {
     for secret in [PASSWORD, COOKIE] {
         assert_not_leaked(secret, run);
-        let profile = text(world, FILE);
+        let profile = read_file(world, PROFILE_FILE);
         assert!(
             !profile.contains(secret) && !profile.contains(base64(secret).trim_end_matches('=')),
             "{profile}"
         );
-        assert!(text(world, SECRETS_FILE).contains(&format!(": \"{secret}\"\n")), "{run}");
-        assert!(text(world, SECRET).contains(&base64(secret)), "{run}");
+        assert!(read_file(world, SECRETS_FILE).contains(&format!(": \"{secret}\"\n")), "{run}");
+        assert!(read_file(world, CREDENTIALS_SECRET).contains(&base64(secret)), "{run}");
     }
 }
 
@@ -43,21 +47,21 @@ fn a_chart_that_looks_up_the_new_secret_is_checked_once_it_exists() {
     let rendered = serde_json::json!({"manifest": stable().manifest("prodmq-mqctl-credentials")});
 
     for finds_secret in [true, false] {
-        let world = plain(&stable());
+        let world = installed_by_helm(&stable());
         if finds_secret {
             world.respond_after(WRITE_SECRET, DRY_RUN, 0, &rendered.to_string(), "");
         }
         world.respond(DRY_RUN, 1, "", "Error: PASSWORDS ERROR");
 
-        let run = world.run(&STABLE).assert_exit(0);
+        let run = world.run(&IMPORT_STABLE).assert_exit(0);
         assert_eq!(run.stderr.contains("PASSWORDS ERROR"), !finds_secret, "{run}");
     }
 }
 
 #[test]
 fn creates_a_profile_from_a_stable_release() {
-    let world = plain(&stable());
-    let run = world.run(&[&STABLE[..], &["-vv"]].concat()).assert_exit(0);
+    let world = installed_by_helm(&stable());
+    let run = world.run(&[&IMPORT_STABLE[..], &["-vv"]].concat()).assert_exit(0);
     canaries(&world, &run);
     assert_snapshot!(fields(&world), @"
     format: 1
@@ -82,7 +86,7 @@ fn creates_a_profile_from_a_stable_release() {
       service:
         type: LoadBalancer
     ");
-    let mut run = plain(&stable()).run(&STABLE).assert_exit(0);
+    let mut run = installed_by_helm(&stable()).run(&IMPORT_STABLE).assert_exit(0);
     run.calls.retain(|call| !call.is_value_trial());
     assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
@@ -393,7 +397,7 @@ fn creates_a_profile_from_a_stable_release() {
 
 #[test]
 fn creates_a_profile_from_a_bitnami_release() {
-    let world = plain(&bitnami());
+    let world = installed_by_helm(&bitnami());
     let init = [
         "init",
         "prodmq",
@@ -447,9 +451,9 @@ fn creates_a_profile_from_a_bitnami_release() {
 
 #[test]
 fn second_run_changes_nothing() {
-    let world = plain(&stable());
-    world.run(&STABLE).assert_exit(0);
-    let run = world.run(&STABLE).assert_exit(0);
+    let world = installed_by_helm(&stable());
+    world.run(&IMPORT_STABLE).assert_exit(0);
+    let run = world.run(&IMPORT_STABLE).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
@@ -462,10 +466,10 @@ fn second_run_changes_nothing() {
 #[test]
 fn resumes_after_a_kill_at_any_change() {
     World::after_each_kill(
-        || plain(&stable()),
-        &STABLE,
+        || installed_by_helm(&stable()),
+        &IMPORT_STABLE,
         |world| {
-            canaries(world, &world.run(&STABLE).assert_exit(0));
+            canaries(world, &world.run(&IMPORT_STABLE).assert_exit(0));
             world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
         },
     );
@@ -474,7 +478,7 @@ fn resumes_after_a_kill_at_any_change() {
 /// Without `--revision`, Helm returns the values of the failed revision.
 #[test]
 fn ignores_values_of_a_failed_revision() {
-    let world = bare(&stable());
+    let world = without_helm_responses(&stable());
     world.object("release", &{
         let mut release = external_release("6.18.2");
         release["status"] = "failed".into();
@@ -482,12 +486,12 @@ fn ignores_values_of_a_failed_revision() {
         release
     });
     let chart = "rabbitmq-6.18.2";
-    answers(
+    add_helm_responses(
         &world,
         &stable(),
-        &history(&[("superseded", chart), ("deployed", chart), ("failed", "rabbitmq-9.0.0")]),
+        &helm_history(&[("superseded", chart), ("deployed", chart), ("failed", "rabbitmq-9.0.0")]),
     );
-    let run = world.run(&STABLE).assert_exit(0);
+    let run = world.run(&IMPORT_STABLE).assert_exit(0);
     let revision =
         |call: &&stand_in::Call| call.args.windows(2).any(|two| two == ["--revision", "2"]);
     let gets: Vec<_> = run.calls.iter().filter(|call| call.fits("helm get values *")).collect();
@@ -501,8 +505,8 @@ fn ignores_values_of_a_failed_revision() {
 fn brokers_decide_between_two_passwords() {
     let mut family = stable();
     family.given["rabbitmq"]["password"] = "never-was-true".into();
-    let world = plain(&family);
-    let run = world.run(&STABLE).assert_exit(0);
+    let world = installed_by_helm(&family);
+    let run = world.run(&IMPORT_STABLE).assert_exit(0);
     canaries(&world, &run);
     assert_not_leaked("never-was-true", &run);
 }
@@ -510,25 +514,25 @@ fn brokers_decide_between_two_passwords() {
 /// The chart has no Secret, so the values contain the only copy.
 #[test]
 fn confirms_credentials_from_values() {
-    let world = plain(&stable());
+    let world = installed_by_helm(&stable());
     world.remove("cluster/secret.prodmq");
-    let run = world.run(&[&STABLE[..], &["--dry-run"]].concat()).assert_exit(0);
+    let run = world.run(&[&IMPORT_STABLE[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(run.stdout.contains("Erlang cookie and password from the release's values"), "{run}");
-    let run = world.run(&STABLE).assert_exit(0);
+    let run = world.run(&IMPORT_STABLE).assert_exit(0);
     canaries(&world, &run);
 }
 
 /// The first broker is deadlocked. It can confirm the cookie, but doesn't accept logins.
 #[test]
 fn reports_credentials_that_no_broker_can_confirm() {
-    let world = plain(&stable());
+    let world = installed_by_helm(&stable());
     ["prodmq-1", "prodmq-2"].iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
     let mut waiting = objects::broker_status("prodmq-0");
     waiting["running"] = false.into();
     waiting["login"] = Value::Null;
     world.object("answer.prodmq-0", &waiting);
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
-    let run = world.run(&STABLE).assert_exit(0);
+    let run = world.run(&IMPORT_STABLE).assert_exit(0);
     canaries(&world, &run);
     assert!(
         run.stderr.contains(
@@ -542,9 +546,9 @@ fn reports_credentials_that_no_broker_can_confirm() {
 /// relative to that file.
 #[test]
 fn creates_the_profile_folder() {
-    let world = plain(&stable());
+    let world = installed_by_helm(&stable());
     std::fs::remove_dir(world.path("work/profiles")).unwrap();
-    let run = world.run(&STABLE).assert_exit(0);
+    let run = world.run(&IMPORT_STABLE).assert_exit(0);
     canaries(&world, &run);
     assert!(fields(&world).contains("ref: ../charts/stable-like\n"), "{run}");
     world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
@@ -553,7 +557,7 @@ fn creates_the_profile_folder() {
 /// Shells complete directory names this way, and Helm accepts it.
 #[test]
 fn accepts_a_chart_folder_without_a_leading_dot() {
-    let world = plain(&stable());
+    let world = installed_by_helm(&stable());
     world
         .run(&[
             "init",
@@ -570,7 +574,7 @@ fn accepts_a_chart_folder_without_a_leading_dot() {
 
 #[test]
 fn detects_the_family_of_a_packed_chart_from_release_values() {
-    let world = plain(&bitnami());
+    let world = installed_by_helm(&bitnami());
     world.write("work/rabbitmq-16.0.16.tgz", "");
     world.write("shown.chart", "apiVersion: v2\nname: rabbitmq\nversion: 16.0.16\n");
     world.write("shown.values", "");
@@ -592,10 +596,10 @@ fn detects_the_family_of_a_packed_chart_from_release_values() {
 /// The StatefulSet was recreated as `Parallel` after the last revision, and must stay that way.
 #[test]
 fn keeps_parallel_pod_management() {
-    let world = plain(&stable());
-    let set = text(&world, "cluster/statefulset.prodmq").replace("OrderedReady", "Parallel");
+    let world = installed_by_helm(&stable());
+    let set = read_file(&world, "cluster/statefulset.prodmq").replace("OrderedReady", "Parallel");
     world.write("cluster/statefulset.prodmq", &set);
-    let run = world.run(&STABLE).assert_exit(0);
+    let run = world.run(&IMPORT_STABLE).assert_exit(0);
     assert!(
         run.calls.iter().any(|call| call.input()["podManagementPolicy"] == "Parallel"),
         "{run}"
@@ -604,11 +608,11 @@ fn keeps_parallel_pod_management() {
 
 #[test]
 fn accepts_a_profile_name_other_than_the_release() {
-    let world = plain(&stable());
+    let world = installed_by_helm(&stable());
     let init =
         ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/stable-like", "--yes"];
     let run = world.run(&init).assert_exit(0);
-    assert!(text(&world, "work/profiles/shop.yaml").contains("\nrelease: prodmq "), "{run}");
+    assert!(read_file(&world, "work/profiles/shop.yaml").contains("\nrelease: prodmq "), "{run}");
     assert_eq!(run.stdout.lines().last().unwrap(), "Next: mqctl upgrade shop");
     world.run(&["credentials", "show", "shop"]).assert_exit(0);
 }

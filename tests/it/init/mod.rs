@@ -1,14 +1,14 @@
 //! `mqctl init`: the files it writes, existing files and killed runs.
 
-pub mod chart;
+mod chart;
 mod checks;
 mod complete_values;
 mod existing_release;
 mod from_command;
-pub mod from_release;
+mod from_release;
 mod from_release_rejected;
 mod nothing_lost;
-pub mod questions;
+mod questions;
 
 use std::fs;
 

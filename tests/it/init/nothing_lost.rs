@@ -4,14 +4,16 @@
 use serde_json::{Value, json};
 
 use crate::fixtures::charts::external_release;
-use crate::fixtures::plain_helm::{FILE, Family, bitnami, plain, text};
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::commands::UPGRADE;
+use crate::fixtures::plain_helm::{Family, bitnami, installed_by_helm};
+use crate::fixtures::releases::PROFILE_FILE;
 use crate::harness::objects::PASSWORD;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
 
 const INIT: [&str; 7] =
     ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/bitnami-like", "--yes"];
-const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
 const ROTATE: [&str; 4] = ["credentials", "rotate", "prodmq", "--yes"];
 const MINE: &str = "prodmq-mqctl-credentials";
 const VALUES_SECRET: &str = "cluster/secret.prodmq-mqctl-values";
@@ -29,7 +31,7 @@ fn with_secret_values() -> Family {
 
 /// Imports the release. Its next revision reads mqctl's Secret.
 fn imported(family: &Family) -> World {
-    let world = plain(family);
+    let world = installed_by_helm(family);
     world.run(&INIT).assert_exit(0);
     world.object("next", &json!({"manifest": family.manifest(MINE)}));
     let mut set = family.stateful_set(MINE);
@@ -62,7 +64,7 @@ fn helm_gets_the_secret_values_from_the_file_or_from_the_cluster() {
     let family = with_secret_values();
     for lost in [SECRETS_FILE, VALUES_SECRET] {
         let world = imported(&family);
-        let profile = text(&world, FILE);
+        let profile = read_file(&world, PROFILE_FILE);
         assert!(!profile.contains(TOKEN) && profile.contains("heartbeat = 60"), "{profile}");
         world.remove(lost);
 
@@ -81,16 +83,16 @@ fn helm_gets_the_secret_values_from_the_file_or_from_the_cluster() {
 
 #[test]
 fn import_prints_no_secret_value_and_finishes_in_one_run() {
-    let world = plain(&with_secret_values());
+    let world = installed_by_helm(&with_secret_values());
     assert_hidden(&world.run(&[&INIT[..], &["-vv"]].concat()).assert_exit(0));
-    assert!(text(&world, SECRETS_FILE).contains(TOKEN));
+    assert!(read_file(&world, SECRETS_FILE).contains(TOKEN));
     world.run(&INIT).assert_exit(0).assert_unchanged();
 }
 
 #[test]
 fn refuses_an_upgrade_without_the_secret_values() {
     let world = imported(&with_secret_values());
-    let file = text(&world, SECRETS_FILE);
+    let file = read_file(&world, SECRETS_FILE);
     world.write(SECRETS_FILE, file.split_once("values:").unwrap().0);
     world.remove(VALUES_SECRET);
 
@@ -108,7 +110,7 @@ fn refuses_an_upgrade_without_the_secret_values() {
 #[test]
 fn replaces_a_secret_value_in_the_cluster_only_with_the_name_of_the_release() {
     let world = imported(&with_secret_values());
-    world.write(SECRETS_FILE, &text(&world, SECRETS_FILE).replace(TOKEN, "outdated-canary"));
+    world.write(SECRETS_FILE, &read_file(&world, SECRETS_FILE).replace(TOKEN, "outdated-canary"));
     world.run(&UPGRADE).assert_exit(64).assert_unchanged();
 
     let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
@@ -131,7 +133,8 @@ fn keeps_template_expressions_in_the_profile() {
     family.given["extraSecrets"] =
         json!({"load": {"file": r#"{"password": "{{ .Values.auth.password }}"}"#}});
 
-    let profile: Value = serde_yaml::from_str(&text(&imported(&family), FILE)).unwrap();
+    let profile: Value =
+        serde_yaml::from_str(&read_file(&imported(&family), PROFILE_FILE)).unwrap();
     for key in ["configuration", "extraSecrets"] {
         assert_eq!(profile["values"][key], family.given[key]);
     }
@@ -145,8 +148,9 @@ fn refuses_a_secret_template_that_would_render_an_empty_password() {
 
     // The takeover adds the reference, so remove it again.
     let world = imported(&family);
-    let profile = text(&world, FILE).replace("password: (mqctl-secret password)", "password: ''");
-    world.write(FILE, &profile);
+    let profile = read_file(&world, PROFILE_FILE)
+        .replace("password: (mqctl-secret password)", "password: ''");
+    world.write(PROFILE_FILE, &profile);
 
     let run = world.run(&UPGRADE).assert_exit(65);
     run.assert_unchanged();
@@ -163,7 +167,7 @@ fn with_password_in_a_template() -> World {
             json!({"kind": "Secret", "metadata": {"name": "load"}, "stringData": {"file": file}});
         format!("{}---\n{secret}\n", family.manifest("prodmq"))
     };
-    let world = plain(&family);
+    let world = installed_by_helm(&family);
     world.write("cluster/manifest", &manifest(PASSWORD));
     world.object("next", &json!({"manifest": manifest(PASSWORD)}));
     world.respond(&format!("helm template * < *{PASSWORD}*"), 0, &manifest(PASSWORD), "");
@@ -185,10 +189,14 @@ fn with_password_in_a_template() -> World {
 #[test]
 fn chart_gets_the_password_if_a_template_needs_it_also_after_a_rotation() {
     let world = with_password_in_a_template();
-    assert!(text(&world, FILE).contains("(mqctl-secret password)"), "{}", text(&world, FILE));
+    assert!(
+        read_file(&world, PROFILE_FILE).contains("(mqctl-secret password)"),
+        "{}",
+        read_file(&world, PROFILE_FILE)
+    );
 
     let run = world.run(&ROTATE).assert_exit(0);
-    let secrets: Value = serde_yaml::from_str(&text(&world, SECRETS_FILE)).unwrap();
+    let secrets: Value = serde_yaml::from_str(&read_file(&world, SECRETS_FILE)).unwrap();
     assert_ne!(secrets["password"], PASSWORD);
     assert_eq!(values_for_helm(&run)["auth"]["password"], secrets["password"], "{run}");
 }
@@ -196,7 +204,7 @@ fn chart_gets_the_password_if_a_template_needs_it_also_after_a_rotation() {
 #[test]
 fn rotation_applies_no_other_change_of_the_profile() {
     let world = with_password_in_a_template();
-    let next = text(&world, "cluster/manifest")
+    let next = read_file(&world, "cluster/manifest")
         .replace(&bitnami().manifest("prodmq"), &bitnami().manifest(MINE));
     world.object("next", &json!({"manifest": next}));
 
@@ -217,7 +225,7 @@ fn resumed_rotation_applies_no_other_change_either() {
     let extra = json!({"kind": "Service", "metadata": {"name": "added-meanwhile"}});
     world.object(
         "next",
-        &json!({"manifest": format!("{}---\n{extra}\n", text(&world, "cluster/manifest"))}),
+        &json!({"manifest": format!("{}---\n{extra}\n", read_file(&world, "cluster/manifest"))}),
     );
     let refused = world.run(&ROTATE).assert_exit(78);
     assert!(
@@ -225,14 +233,14 @@ fn resumed_rotation_applies_no_other_change_either() {
         "{refused}"
     );
 
-    world.object("next", &json!({"manifest": text(&world, "cluster/manifest")}));
+    world.object("next", &json!({"manifest": read_file(&world, "cluster/manifest")}));
     world.run(&ROTATE).assert_exit(0);
 }
 
 #[test]
 fn lists_each_deliberate_difference_under_its_reason() {
     let family = bitnami();
-    let world = plain(&family);
+    let world = installed_by_helm(&family);
     let with_limit = family
         .manifest(MINE)
         .replace(r#""image":"#, r#""resources":{"limits":{"memory":"1Gi"}},"image":"#);
@@ -254,7 +262,7 @@ fn lists_each_deliberate_difference_under_its_reason() {
 #[test]
 fn unexplained_difference_needs_the_name_of_the_release() {
     let family = bitnami();
-    let world = plain(&family);
+    let world = installed_by_helm(&family);
     let extra = json!({"kind": "ConfigMap", "metadata": {"name": "from-a-post-renderer"}});
     world.write("cluster/manifest", &format!("{}---\n{extra}\n", family.manifest("prodmq")));
     world.object("next", &json!({"manifest": family.manifest("prodmq")}));
@@ -266,14 +274,14 @@ fn unexplained_difference_needs_the_name_of_the_release() {
             && run.stderr.contains("- ConfigMap/from-a-post-renderer"),
         "{run}"
     );
-    assert!(!world.path(FILE).exists());
+    assert!(!world.path(PROFILE_FILE).exists());
 
     world.run(&[&INIT[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
 }
 
 #[test]
 fn chart_that_does_not_render_is_not_taken_for_equal() {
-    let world = plain(&bitnami());
+    let world = installed_by_helm(&bitnami());
     world.respond(
         "helm template *",
         1,
@@ -375,7 +383,7 @@ fn brokers_keep_requests_without_the_preset() {
 #[test]
 fn colors_the_differences() {
     let family = bitnami();
-    let world = plain(&family);
+    let world = installed_by_helm(&family);
     world.respond(&format!("helm template * < *{MINE}*"), 0, &family.manifest(MINE), "");
 
     let run = world.run(&[&INIT[..], &["--color", "always"]].concat()).assert_exit(0);

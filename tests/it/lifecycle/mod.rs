@@ -3,6 +3,6 @@
 mod dead_letters;
 mod delete;
 mod rebuild;
-pub mod restart;
-pub mod scale;
+mod restart;
+mod scale;
 mod stop_start;

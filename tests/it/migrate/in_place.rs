@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 
 use super::without_secrets;
 use crate::fixtures::charts::{helm_record, rendered_manifest};
-use crate::fixtures::cluster::{edit_object, read_object};
+use crate::fixtures::cluster::{edit_object, read_file, read_object};
 use crate::fixtures::messages::{
     READ_CONTENTS, contents_after_boot, idle_contents, queue_contents,
 };
 use crate::fixtures::migrations::{on_bitnami, on_bitnami_with_image};
-use crate::fixtures::plain_helm::{FILE, text};
+use crate::fixtures::releases::PROFILE_FILE;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS, base64};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
@@ -56,14 +56,14 @@ fn deployed_chart(world: &World) -> Chart {
 }
 
 fn chart_in(world: &World, profile: &str) -> Chart {
-    let profile: Value = serde_yaml::from_str(&text(world, profile)).unwrap();
+    let profile: Value = serde_yaml::from_str(&read_file(world, profile)).unwrap();
     if profile["chart"].is_object() { Chart::Old } else { Chart::Builtin }
 }
 
 /// Checks that all brokers run this chart on their own volumes, and that nothing is half done.
 #[track_caller]
 fn assert_settled_on(world: &World, chart: Chart) {
-    assert_eq!([deployed_chart(world), chart_in(world, FILE)], [chart; 2]);
+    assert_eq!([deployed_chart(world), chart_in(world, PROFILE_FILE)], [chart; 2]);
     assert_eq!(world.journal()["operation"], Value::Null);
 
     assert_eq!(read_object(world, SET)["spec"]["replicas"], 3);
@@ -155,7 +155,7 @@ fn switches_without_asking_for_the_release_name() {
     assert_settled_on(&world, Chart::Builtin);
     assert!(!run.comparison.is_empty(), "the data wasn't checked\n{run}");
     assert!(!world.path(DRAFT).exists());
-    assert_snapshot!(text(&world, FILE), @"
+    assert_snapshot!(read_file(&world, PROFILE_FILE), @"
     format: 1
     namespace: rabbitmq
     version: 4.0.5
@@ -193,12 +193,12 @@ fn an_edited_draft_is_deployed_and_becomes_the_profile() {
     assert_no_broker_stopped(&world, &unconfirmed);
 
     let mirror = "mirror.example.com/rabbitmq";
-    world.write(DRAFT, &format!("{}image: {{repository: {mirror}}}\n", text(&world, DRAFT)));
+    world.write(DRAFT, &format!("{}image: {{repository: {mirror}}}\n", read_file(&world, DRAFT)));
     let run = world.run(&SWITCH).assert_exit(0);
 
     let upgrade = run.plan_changes().into_iter().find(|call| call.fits(HELM_UPGRADE)).unwrap();
     assert_eq!(upgrade.input()["image"]["repository"], mirror);
-    assert!(text(&world, FILE).contains(mirror));
+    assert!(read_file(&world, PROFILE_FILE).contains(mirror));
 }
 
 #[track_caller]
@@ -301,7 +301,7 @@ fn a_failed_data_check_goes_back() {
 fn going_back_keeps_what_has_changed_in_the_secret() {
     const RECORD: &str = "secret.sh.helm.release.v1.prodmq.v1";
     let world = hiding_messages();
-    world.object(RECORD, &helm_record(1, &text(&world, "previous/manifest"), "superseded"));
+    world.object(RECORD, &helm_record(1, &read_file(&world, "previous/manifest"), "superseded"));
     let renewed = base64("renewed-by-hand");
     edit_object(&world, "secret.prodmq", |secret| {
         secret["data"]["tls.key"] = renewed.clone().into()
@@ -357,7 +357,7 @@ fn a_killed_switch_can_be_finished_or_abandoned() {
         assert_settled_on(&finished, Chart::Builtin);
 
         // The profile only changes after the data check, and from then on the way is forward.
-        let chart = chart_in(world, FILE);
+        let chart = chart_in(world, PROFILE_FILE);
         if chart == Chart::Builtin {
             world.run(&ABANDON).assert_exit(78).hint_with("migrate prodmq");
             world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0);
@@ -395,7 +395,7 @@ fn no_secret_leaks_in_either_direction() {
         files.remove(SECRETS_FILE);
         let files = files.values().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
         let journals = run.journal_calls.iter().map(|call| call.stdin.clone());
-        for written in files.chain(journals).chain([text(&world, "trials")]) {
+        for written in files.chain(journals).chain([read_file(&world, "trials")]) {
             for secret in [PASSWORD, COOKIE, &base64(PASSWORD), &base64(COOKIE)] {
                 assert!(!written.contains(secret), "{written}");
             }

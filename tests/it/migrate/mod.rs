@@ -1,7 +1,7 @@
 //! `mqctl migrate`: the plan, moving messages, blockers and retiring the old release.
 
 mod consumers;
-pub mod in_place;
+mod in_place;
 mod queues;
 mod rejected;
 mod resume;
@@ -22,17 +22,17 @@ use crate::harness::objects::{COOKIE, PASSWORD, base64};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
-pub const RETIRE: [&str; 4] = ["migrate", "prodmq", "--retire", "--yes"];
+const RETIRE: [&str; 4] = ["migrate", "prodmq", "--retire", "--yes"];
 
 /// Returns the inventory of an empty cluster that still has the shovel user.
-pub fn emptied() -> Value {
+fn emptied() -> Value {
     let mut inventory = inventory(&MIGRATED_QUEUES, &[0, 0]);
     inventory["hasMigrationUser"] = true.into();
     inventory
 }
 
 /// The migration is complete.
-pub fn moved() -> World {
+fn moved() -> World {
     let world = ready_to_migrate();
     world.run(&MIGRATE).assert_exit(0);
     world
@@ -40,7 +40,7 @@ pub fn moved() -> World {
 
 /// Checks that arguments and output contain neither the secrets nor the URL with the password.
 #[track_caller]
-pub fn without_secrets(run: &Transcript) {
+fn without_secrets(run: &Transcript) {
     let hex = PASSWORD.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
     for call in &run.calls {
         let args = call.args.join(" ");

@@ -1,11 +1,11 @@
 //! `mqctl plan` prints the plan as text and as JSON, and changes nothing.
 
 mod admission;
-pub mod drift;
+mod drift;
 mod drift_brokers;
 mod inspect;
-pub mod layout;
-pub mod lint;
+mod layout;
+mod lint;
 mod lint_secrets;
 mod properties;
 mod rollout;

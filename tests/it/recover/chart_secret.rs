@@ -4,9 +4,10 @@
 use serde_json::json;
 
 use crate::fixtures::assertions::assert_not_leaked;
+use crate::fixtures::cluster::read_file;
 use crate::fixtures::commands::RECOVER_AUTO;
 use crate::fixtures::outages::stopped_on_chart;
-use crate::fixtures::plain_helm::{stable, text};
+use crate::fixtures::plain_helm::stable;
 use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
@@ -19,7 +20,7 @@ const MINE: &str = "prodmq-mqctl-credentials";
 fn taken_over() -> World {
     let world = stopped_on_chart("stable");
     let refer = |file: &str, secret: &str| {
-        let mut set: serde_json::Value = serde_json::from_str(&text(&world, file)).unwrap();
+        let mut set: serde_json::Value = serde_json::from_str(&read_file(&world, file)).unwrap();
         set["spec"]["template"]["spec"]["containers"][0]["env"] =
             stable().template(secret).pointer("/spec/containers/0/env").unwrap().clone();
         world.write(file, &set.to_string());
@@ -57,7 +58,7 @@ fn recover_restores_a_missing_secret_before_pods_start() {
     let run = world.run(&RECOVER_AUTO).assert_exit(0);
     assert!(run.stderr.contains("Restored Secret prodmq"), "{run}");
     assert!(place(&run, "Secret") < place(&run, "--cascade=orphan"), "{run}");
-    let restored = text(&world, "cluster/secret.prodmq");
+    let restored = read_file(&world, "cluster/secret.prodmq");
     assert!(restored.contains("rabbitmq-erlang-cookie"), "{restored}");
     assert_eq!(world.journal()["replacedSecrets"][0], "prodmq", "{run}");
     [PASSWORD, COOKIE].iter().for_each(|secret| assert_not_leaked(secret, &run));
@@ -66,7 +67,8 @@ fn recover_restores_a_missing_secret_before_pods_start() {
 #[test]
 fn recover_reports_a_missing_secret_with_unknown_content() {
     let world = taken_over();
-    let set = text(&world, "cluster/statefulset.prodmq").replace("rabbitmq-password", "tls.key");
+    let set =
+        read_file(&world, "cluster/statefulset.prodmq").replace("rabbitmq-password", "tls.key");
     world.write("cluster/statefulset.prodmq", &set);
     world.remove("cluster/secret.prodmq");
     let run = world.run(&RECOVER_AUTO).assert_exit(78);

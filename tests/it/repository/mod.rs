@@ -1,6 +1,6 @@
 //! Checks of the source code itself.
 
-pub mod conventions;
+mod conventions;
 mod layers;
 mod patterns;
 mod shards;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use crate::fixtures::plain_helm::text;
+use crate::fixtures::cluster::read_file;
 use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
@@ -20,5 +20,5 @@ fn sops_does_not_inherit_a_secret_variable() {
     fs::set_permissions(world.path("bin/sops"), fs::Permissions::from_mode(0o755)).unwrap();
 
     world.run_with(("MQ_PASSWORD", PASSWORD), &["plan", "prodmq"]).assert_exit(0);
-    assert_eq!(text(&world, "home/seen"), "unset\n");
+    assert_eq!(read_file(&world, "home/seen"), "unset\n");
 }

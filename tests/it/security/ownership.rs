@@ -2,11 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::fixtures::plain_helm::text;
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::commands::UPGRADE;
 use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
-
-const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
 
 fn scheduled() -> World {
     let world = World::installed();
@@ -98,10 +97,10 @@ fn a_purge_keeps_objects_that_only_have_a_name_of_mqctl() {
 fn a_rotation_overwrites_no_foreign_secret() {
     let world = World::installed();
     let file = add(&world, "Secret", "prodmq-mqctl-retired", &json!({}));
-    let before = text(&world, &file);
+    let before = read_file(&world, &file);
 
     world.run(&["credentials", "rotate", "prodmq", "--confirm", "prodmq"]).assert_exit(78);
-    assert_eq!(text(&world, &file), before);
+    assert_eq!(read_file(&world, &file), before);
 }
 
 #[test]
@@ -116,7 +115,8 @@ fn an_object_whose_owner_is_unknown_is_not_overwritten() {
 fn the_backup_job_may_change_only_what_its_plan_says() {
     let world = scheduled();
     // A liveness probe makes the job need helper pods, and with them the most permissions.
-    let mut set: Value = serde_json::from_str(&text(&world, "cluster/statefulset.prodmq")).unwrap();
+    let mut set: Value =
+        serde_json::from_str(&read_file(&world, "cluster/statefulset.prodmq")).unwrap();
     let broker = json!({"name": "rabbitmq", "livenessProbe": {"tcpSocket": {"port": 5672}}});
     set["spec"]["template"] = json!({"spec": {"containers": [broker]}});
     world.object("statefulset.prodmq", &set);

@@ -1,6 +1,6 @@
 //! `mqctl status` reads Helm, the objects and all brokers in parallel.
 
-pub mod failed_reads;
+mod failed_reads;
 mod list;
 mod logs;
 mod page;

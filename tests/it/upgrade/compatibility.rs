@@ -3,8 +3,9 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{UPGRADE, brokers_say, from_to, refused};
+use super::{brokers_say, from_to, refused};
 use crate::fixtures::clients::old_release_with_legacy_client;
+use crate::fixtures::commands::UPGRADE;
 use crate::harness::world::{PROFILE, World};
 
 #[test]

@@ -7,18 +7,19 @@ use serde_json::json;
 
 use crate::fixtures::assertions::assert_not_leaked;
 use crate::fixtures::charts::{external_release, helm_record};
-use crate::fixtures::plain_helm::{Family, bitnami, plain, stable, text};
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::commands::UPGRADE;
+use crate::fixtures::plain_helm::{Family, bitnami, installed_by_helm, stable};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
 const MINE: &str = "prodmq-mqctl-credentials";
-const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
 
 /// An imported release, and the next revision that Helm would render.
 fn taken_over(family: &Family) -> World {
-    let world = plain(family);
+    let world = installed_by_helm(family);
     let chart = format!("./charts/{}-like", family.chart);
     world
         .run(&["init", "prodmq", "--from-release", "prodmq", "--chart", &chart, "--yes"])
@@ -148,8 +149,8 @@ fn keeps_the_secret_of_the_chart_even_if_no_pod_uses_it() {
     helm upgrade --install prodmq profiles/../charts/stable-like --disable-openapi-validation --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
     kubectl --context test --namespace rabbitmq patch statefulset prodmq --field-manager mqctl-rollout --type merge --patch '{"metadata":{"annotations":{"mqctl/rollout-paused":null}},"spec":{"updateStrategy":{"rollingUpdate":null,"type":"RollingUpdate"}}}'
     "#);
-    assert!(text(&world, "cluster/secret.prodmq").contains("keep"), "{run}");
-    assert!(!text(&world, &format!("cluster/secret.{MINE}")).contains("outgoing"), "{run}");
+    assert!(read_file(&world, "cluster/secret.prodmq").contains("keep"), "{run}");
+    assert!(!read_file(&world, &format!("cluster/secret.{MINE}")).contains("outgoing"), "{run}");
     world.write("cluster/manifest", &stable().manifest(MINE));
     world.run(&UPGRADE).assert_exit(0).assert_unchanged();
 }
@@ -160,13 +161,13 @@ fn the_secret_survives_an_interrupted_upgrade() {
         || taken_over(&stable()),
         &UPGRADE,
         |world| {
-            let is_upgraded = text(world, "cluster/statefulset.prodmq").contains(MINE);
+            let is_upgraded = read_file(world, "cluster/statefulset.prodmq").contains(MINE);
             if is_upgraded {
                 world.write("cluster/manifest", &stable().manifest(MINE));
             }
 
             let run = world.run(&UPGRADE).assert_exit(0);
-            assert!(text(world, "cluster/secret.prodmq").contains("keep"), "{run}");
+            assert!(read_file(world, "cluster/secret.prodmq").contains("keep"), "{run}");
 
             world.write("cluster/manifest", &stable().manifest(MINE));
             world.run(&UPGRADE).assert_exit(0).assert_unchanged();
@@ -190,7 +191,7 @@ fn keeps_a_secret_that_the_chart_did_not_create() {
 #[test]
 fn keeps_a_secret_with_the_resource_policy_keep() {
     let world = taken_over(&stable());
-    let kept = text(&world, "cluster/manifest")
+    let kept = read_file(&world, "cluster/manifest")
         .replace("\"annotations\":{", "\"annotations\":{\"helm.sh/resource-policy\":\"keep\",");
     world.write("cluster/manifest", &kept);
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
@@ -239,7 +240,7 @@ fn an_uninstall_before_the_first_upgrade_keeps_the_secret() {
     let run = world.run(&["delete", "prodmq", "--yes", "-vv"]).assert_exit(0);
     assert_eq!(world.journal()["replacedSecrets"], json!(["prodmq"]), "{run}");
 
-    let patched = serde_json::from_str(&text(&world, &format!("cluster/{RECORD}"))).unwrap();
+    let patched = serde_json::from_str(&read_file(&world, &format!("cluster/{RECORD}"))).unwrap();
     let manifest = ReleaseRecord::read(&patched).unwrap().manifest().to_owned();
     assert_eq!(manifest.matches(r#""helm.sh/resource-policy":"keep""#).count(), 1, "{manifest}");
     assert!(!run.output().contains(patched["data"]["release"].as_str().unwrap()), "{run}");

@@ -4,10 +4,13 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::versions::on_mnesia;
-use super::{UPGRADE, brokers_say, refused};
+use super::{brokers_say, refused};
 use crate::fixtures::charts::{external_release, use_external_chart};
 use crate::fixtures::clients::old_release_with_legacy_client;
-use crate::fixtures::plain_helm::{FILE, STABLE, plain, stable, text};
+use crate::fixtures::cluster::read_file;
+use crate::fixtures::commands::UPGRADE;
+use crate::fixtures::plain_helm::{IMPORT_STABLE, installed_by_helm, stable};
+use crate::fixtures::releases::PROFILE_FILE;
 use crate::harness::world::{PROFILE, World};
 
 const ARCHIVE: &str = "bitnamilegacy/rabbitmq";
@@ -82,7 +85,10 @@ fn a_private_registry_may_have_newer_tags() {
 fn plan_leads_there_without_a_profile() {
     let world = old_release_with_legacy_client();
     let file = "cluster/statefulset.prodmq";
-    world.write(file, &text(&world, file).replace("rabbitmq:4.3.8", &format!("{ARCHIVE}:3.13.7")));
+    world.write(
+        file,
+        &read_file(&world, file).replace("rabbitmq:4.3.8", &format!("{ARCHIVE}:3.13.7")),
+    );
 
     let run = world.run(&["plan", "prodmq", "--to", "4.3"]).assert_exit(0);
     assert!(run.stdout.contains("migrate prodmq --chart builtin"), "{run}");
@@ -91,9 +97,9 @@ fn plan_leads_there_without_a_profile() {
 
 #[test]
 fn an_edited_chart_has_to_be_restored_first() {
-    let world = plain(&stable());
-    world.run(&STABLE).assert_exit(0);
-    let original = text(&world, FILE);
+    let world = installed_by_helm(&stable());
+    world.run(&IMPORT_STABLE).assert_exit(0);
+    let original = read_file(&world, PROFILE_FILE);
     world.profile("prodmq", PROFILE);
 
     let output = refused(&world.run(&UPGRADE), 78);
@@ -102,7 +108,7 @@ fn an_edited_chart_has_to_be_restored_first() {
 
     let with_chart = format!("{init} --chart ./charts/stable-like --yes");
     world.run(&with_chart.split(' ').collect::<Vec<_>>()).assert_exit(0);
-    assert_eq!(text(&world, FILE), original);
+    assert_eq!(read_file(&world, PROFILE_FILE), original);
 }
 
 #[test]

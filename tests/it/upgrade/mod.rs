@@ -1,7 +1,7 @@
 //! `mqctl upgrade` and its plan: comparisons, early errors and step order.
 
-pub mod compatibility;
-pub mod helm_records;
+mod compatibility;
+mod helm_records;
 mod hooks;
 mod imported_release;
 mod leave_bitnami;
@@ -11,7 +11,7 @@ mod pending;
 mod pod_management_policy;
 mod read_back;
 mod reconfigure;
-pub mod recreate_statefulset;
+mod recreate_statefulset;
 mod references;
 mod removals;
 mod rollback;
@@ -23,13 +23,12 @@ mod versions;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-
-const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
 
 #[test]
 fn plan_explains_changes_of_objects_and_pods() {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::UPGRADE;
+use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, with_next_manifest};
 use crate::harness::objects;
 use crate::harness::world::World;

@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 
-use super::UPGRADE;
 use crate::fixtures::charts::use_external_chart;
+use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{
     DEPLOYED_MANIFEST, with_broker_status, with_next_manifest, without_drift,
 };

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::UPGRADE;
 use crate::fixtures::brokers::extend_broker_status;
 use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::commands::UPGRADE;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;

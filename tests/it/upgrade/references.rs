@@ -3,8 +3,8 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::UPGRADE;
 use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, with_next_manifest};
 use crate::harness::objects::{self, named};
 use crate::harness::world::World;

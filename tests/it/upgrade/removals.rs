@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use super::{UPGRADE, refused};
+use super::refused;
+use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, with_next_manifest};
 use crate::harness::objects::PODS;
 use crate::harness::world::World;

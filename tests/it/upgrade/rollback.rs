@@ -3,8 +3,8 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::UPGRADE;
 use super::to_version::with_next_image;
+use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;

@@ -2,8 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::{UPGRADE, brokers_say, refused};
+use super::{brokers_say, refused};
 use crate::fixtures::charts::with_helm_record;
+use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::with_next_manifest;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;

@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
+use super::brokers_say;
 use super::to_version::with_next_image;
-use super::{UPGRADE, brokers_say};
 use crate::fixtures::charts::rendered_manifest;
+use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;

@@ -3,7 +3,8 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
-use super::{UPGRADE, broker_says, brokers_say, from_to, refused};
+use super::{broker_says, brokers_say, from_to, refused};
+use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory};
 use crate::fixtures::terminal::{at_terminal, read_until_exit};
 use crate::harness::objects;
