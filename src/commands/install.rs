@@ -7,7 +7,7 @@ use crate::commands::options::upgrade::UpgradeOptions;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::operations::deploy::prepare::run_with_prerequisites;
-use crate::operations::deploy::release_change::{DeployCommand, Mode, OptIns};
+use crate::operations::deploy::request::{DeployCommand, Mode, OptIns};
 
 /// Install a release, or bring it in line with its profile
 ///

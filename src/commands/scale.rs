@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::operations::deploy::prepare::{self, PreparedPlan};
-use crate::operations::deploy::release_change::{DeployCommand, Mode, OptIns};
+use crate::operations::deploy::request::{DeployCommand, Mode, OptIns};
 use crate::operations::profile_file::edit;
 use crate::profile::{self, Profile, Release};
 use crate::text::Text;

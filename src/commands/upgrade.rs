@@ -7,7 +7,7 @@ use crate::commands::options::upgrade::UpgradeOptions;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::operations::deploy::prepare::{self};
-use crate::operations::deploy::release_change::{DeployCommand, Mode};
+use crate::operations::deploy::request::{DeployCommand, Mode};
 
 /// Apply profile changes, or upgrade RabbitMQ
 ///

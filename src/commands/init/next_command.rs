@@ -11,7 +11,7 @@ use crate::helm::value_flags::GivenValues;
 use crate::live::credentials;
 use crate::live::state::ClusterState;
 use crate::operations::deploy::prepare::prepare_for;
-use crate::operations::deploy::release_change::{Mode, OptIns};
+use crate::operations::deploy::request::{Mode, OptIns};
 use crate::operations::profile_file::create::command_for;
 use crate::operations::profile_file::rendering::RenderingCheck;
 use crate::profile::{Release, unexpanded};

@@ -14,7 +14,7 @@ use crate::kube::objects;
 use crate::live::state::{ClusterState, Unfinished};
 use crate::live::{Live, discovery};
 use crate::operations::definitions::{backup, export_first};
-use crate::operations::deploy::release_change::{DeployCommand, Mode, OptIns};
+use crate::operations::deploy::request::{DeployCommand, Mode, OptIns};
 use crate::operations::deploy::{preconditions, prepare};
 use crate::operations::expose::open_users;
 use crate::operations::lifecycle::{self, delete, stop};

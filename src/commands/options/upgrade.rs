@@ -6,7 +6,7 @@ use clap::Args;
 use crate::context::Context;
 use crate::context::globals::profile_as_file;
 use crate::operations::deploy::prepare::{self, PreparedPlan};
-use crate::operations::deploy::release_change::{Mode, OptIns};
+use crate::operations::deploy::request::{Mode, OptIns};
 use crate::operations::deploy::to_version;
 
 // A doc comment would replace the help of the commands that flatten these arguments.

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
 use crate::live::discovery;
-use crate::operations::deploy::release_change::Mode;
+use crate::operations::deploy::request::Mode;
 use crate::text::{Command, mqctl};
 use crate::ui::output;
 

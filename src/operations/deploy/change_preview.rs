@@ -5,7 +5,8 @@ use std::path::Path;
 use anyhow::{Error, Result};
 use serde_json::Value;
 
-use super::release_change::{NextRevision, ReleaseChange};
+use super::next_revision::NextRevision;
+use super::request::ChangeRequest;
 use super::steps::{recreate_statefulset, replaced_secrets};
 use super::{network_policies, planner};
 use crate::context::Context;
@@ -26,7 +27,7 @@ use crate::text::mqctl;
 use crate::{chart, helm, rabbitmq};
 
 pub(crate) struct ChangePreview {
-    pub(crate) next: Option<NextRevision>,
+    pub(crate) next: NextRevision,
     /// All objects in the next revision. Empty if Helm didn't render it.
     pub(crate) objects: Vec<Value>,
 }
@@ -39,16 +40,16 @@ impl ChangePreview {
     /// objects.
     pub(super) fn fetch(
         context: &Context,
-        change: &ReleaseChange<'_>,
+        request: &ChangeRequest<'_>,
         is_plan: bool,
         definitions: Option<&Definitions>,
     ) -> Result<Self> {
-        let next = fetch_next_revision(context, change, definitions)
-            .map_err(|error| with_adopt_hint(error, &change.release.profile.name))?;
+        let next = fetch_next_revision(context, request, definitions)
+            .map_err(|error| with_adopt_hint(error, &request.release.profile.name))?;
 
-        let objects = match next.as_ref().and_then(|next| next.preview.as_ref()) {
+        let objects = match &next.preview {
             Some(preview) => preview.rendered.clone(),
-            None => render_first_revision(context, change, is_plan)?,
+            None => render_first_revision(context, request, is_plan)?,
         };
         Ok(Self { next, objects })
     }
@@ -58,26 +59,26 @@ impl ChangePreview {
 /// that the secrets work. Helm only renders the next revision if something might change.
 fn fetch_next_revision(
     context: &Context,
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     definitions: Option<&Definitions>,
-) -> Result<Option<NextRevision>> {
-    let ReleaseChange { release, state, .. } = *change;
+) -> Result<NextRevision> {
+    let ChangeRequest { release, state, .. } = *request;
     let Release { profile, target, .. } = release;
-    if change.awaits_chart() || (state.release.is_missing() && !change.opt_ins.without_chart) {
-        return Ok(None);
+    if request.awaits_chart() || (state.release.is_missing() && !request.opt_ins.without_chart) {
+        return Ok(NextRevision::default());
     }
 
     // Query the brokers while Helm is rendering.
-    let secrets = &change.credentials.secrets;
+    let secrets = &request.credentials.secrets;
     let queries = drift::status_query(profile, definitions)
         .with(rabbitmq::queue_report::DETAILS)
         .commands(target, state.running(), &profile.credentials.username, secrets);
-    let (preview, replies) = compare_revisions(context, change, queries)?;
+    let (preview, replies) = compare_revisions(context, request, queries)?;
 
     let mut cannot_grow = None;
     if let Some(preview) = &preview {
-        network_policies::require_no_other(context, change, preview)?;
-        cannot_grow = fetch_resize_error(context, change, preview)?;
+        network_policies::require_no_other(context, request, preview)?;
+        cannot_grow = fetch_resize_error(context, request, preview)?;
     }
 
     let answers: Vec<_> = state
@@ -86,52 +87,56 @@ fn fetch_next_revision(
         .map(|(pod, reply)| (pod.to_owned(), rabbitmq::read(reply)))
         .collect();
     // The brokers won't know a pending password until the plan sets it.
-    let known: &[SecretKind] =
-        if change.has_pending_password() { &[SecretKind::ErlangCookie] } else { &SecretKind::BOTH };
-    credentials::check_against_brokers(change.credentials, release, &answers, known)?;
+    let known: &[SecretKind] = if request.has_pending_password() {
+        &[SecretKind::ErlangCookie]
+    } else {
+        &SecretKind::BOTH
+    };
+    credentials::check_against_brokers(request.credentials, release, &answers, known)?;
 
     let backup = backup::file(context, target)?;
-    let secrets_to_keep = replaced_secrets::fetch(&context.tools, change, preview.as_ref())?;
+    let secrets_to_keep = replaced_secrets::fetch(&context.tools, request, preview.as_ref())?;
 
     // An automatic rollback may only apply what the profile would.
     let may_roll_back = preview.is_none() && state.journal.last_good.is_some();
     let rendered_offline =
-        if may_roll_back { render_offline(context, change)? } else { Vec::new() };
+        if may_roll_back { render_offline(context, request)? } else { Vec::new() };
 
-    Ok(Some(NextRevision {
+    Ok(NextRevision {
         preview,
         rendered_offline,
         answers,
         cannot_grow,
         secrets_to_keep,
-        backup,
-    }))
+        backup: Some(backup),
+    })
 }
 
 /// Returns the next revision if Helm can compare it with the last one. Always returns the replies
 /// to `broker_queries`.
 fn compare_revisions(
     context: &Context,
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     broker_queries: Vec<CommandSpec>,
 ) -> Result<(Option<UpgradePreview>, Vec<CommandOutput>)> {
-    let Release { profile, target, .. } = change.release;
-    let secrets = &change.credentials.secrets;
+    let Release { profile, target, .. } = request.release;
+    let secrets = &request.credentials.secrets;
     // Helm can't compare the revisions if its last operation was interrupted.
-    let can_compare = change.state.release.get().is_some_and(|release| !release.pending());
-    if !planner::might_change(change) || !can_compare {
+    let can_compare = request.state.release.get().is_some_and(|release| !release.pending());
+    if !planner::might_change(request) || !can_compare {
         let replies = context.tools.run_all_with_secrets(&broker_queries, secrets);
         return Ok((None, replies.into_iter().collect::<Result<_>>()?));
     }
 
-    extract_chart(change)?;
-    let dry_run = helm::dry_run(target, &change.chart, Profile::values_for_stdin(&change.values()));
+    extract_chart(request)?;
+    let dry_run =
+        helm::dry_run(target, &request.chart, Profile::values_for_stdin(&request.values()));
     // Unlike external charts, the built-in chart generates no passwords or certificates.
     let may_generate = !profile.uses_embedded_chart();
     let (preview, replies) = preview(
         &context.tools,
         target,
-        change.state.stateful_set.as_ref(),
+        request.state.stateful_set.as_ref(),
         (dry_run, may_generate),
         broker_queries,
         secrets,
@@ -142,14 +147,14 @@ fn compare_revisions(
 /// The API server's error if the volumes have to grow but cannot.
 fn fetch_resize_error(
     context: &Context,
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     preview: &UpgradePreview,
 ) -> Result<Option<String>> {
-    let Some(dry_run) = recreate_statefulset::dry_run_resize(change, &preview.changes) else {
+    let Some(dry_run) = recreate_statefulset::dry_run_resize(request, &preview.changes) else {
         return Ok(None);
     };
 
-    let reply = context.tools.run_with_secrets(&dry_run, &change.credentials.secrets)?;
+    let reply = context.tools.run_with_secrets(&dry_run, &request.credentials.secrets)?;
     Ok(if reply.success() { None } else { Some(reply.stderr) })
 }
 
@@ -168,12 +173,12 @@ fn with_adopt_hint(mut error: Error, profile: &str) -> Error {
 /// The objects of a new release. Empty if there is no need to render them.
 fn render_first_revision(
     context: &Context,
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     is_plan: bool,
 ) -> Result<Vec<Value>> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *request;
     let Release { profile, target, .. } = release;
-    if state.release.is_present() || change.opt_ins.without_chart {
+    if state.release.is_present() || request.opt_ins.without_chart {
         return Ok(Vec::new());
     }
 
@@ -188,10 +193,10 @@ fn render_first_revision(
     }
 
     // The values keep the placeholder `(password)`, because the password may not exist yet.
-    extract_chart(change)?;
-    let values = vec![StdinPart::Text(change.values().to_string())];
-    let dry_run = helm::dry_run(target, &change.chart, values);
-    let secrets = &change.credentials.secrets;
+    extract_chart(request)?;
+    let values = vec![StdinPart::Text(request.values().to_string())];
+    let dry_run = helm::dry_run(target, &request.chart, values);
+    let secrets = &request.credentials.secrets;
 
     // Charts detect OpenShift by its APIs. On a first install, Helm 4 only discovers them in a
     // server-side dry run.
@@ -206,8 +211,8 @@ fn render_first_revision(
     let reply = context.tools.run_with_secrets(&dry_run, secrets)?;
     // A rebuild hasn't deleted the release yet, so Helm treats this as an upgrade, and refuses if
     // the release is pending.
-    if change.opt_ins.replaces_release && !reply.success() {
-        let objects = render_offline(context, change)?;
+    if request.opt_ins.replaces_release && !reply.success() {
+        let objects = render_offline(context, request)?;
         if !objects.is_empty() {
             return Ok(objects);
         }
@@ -221,15 +226,15 @@ fn render_first_revision(
 /// # Errors
 /// Helm can't be started. If the chart fails to render, the result is empty, and Helm reports the
 /// reason later.
-pub(crate) fn render_offline(context: &Context, change: &ReleaseChange<'_>) -> Result<Vec<Value>> {
-    let reply = render_chart(&context.tools, &context.cache()?, change.release, change.state)?;
+pub(crate) fn render_offline(context: &Context, request: &ChangeRequest<'_>) -> Result<Vec<Value>> {
+    let reply = render_chart(&context.tools, &context.cache()?, request.release, request.state)?;
     Ok(if reply.success() { yaml::parse_documents(&reply.stdout) } else { Vec::new() })
 }
 
-fn extract_chart(change: &ReleaseChange<'_>) -> Result<()> {
-    let profile = &change.release.profile;
+fn extract_chart(request: &ChangeRequest<'_>) -> Result<()> {
+    let profile = &request.release.profile;
     if profile.uses_embedded_chart() {
-        chart::extract(profile.embedded, Path::new(&change.chart.reference))?;
+        chart::extract(profile.embedded, Path::new(&request.chart.reference))?;
     }
     Ok(())
 }

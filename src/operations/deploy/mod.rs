@@ -1,8 +1,9 @@
 //! Brings a release in line with its profile, for `install`, `upgrade`, `plan` and `scale`.
-//! `prepare` gathers the input, and `planner` turns it into steps.
+//! `prepare` turns a `ChangeRequest` into a `ReleaseChange`, and `planner` turns that into steps.
 
 pub(crate) mod change_preview;
 pub(crate) mod network_policies;
+pub mod next_revision;
 mod notes;
 pub(crate) mod object_changes;
 pub(crate) mod omission;
@@ -14,6 +15,7 @@ pub(crate) mod prerequisites;
 pub(crate) mod profile_changes;
 pub(crate) mod references;
 pub mod release_change;
+pub mod request;
 mod revisions;
 pub(crate) mod rollout;
 pub(crate) mod scaling;

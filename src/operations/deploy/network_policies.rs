@@ -4,7 +4,7 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::release_change::ReleaseChange;
+use super::request::ChangeRequest;
 use crate::chart;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
@@ -18,7 +18,7 @@ use crate::text::Text;
 /// Refuses to add the default policy to an existing release that another policy may protect.
 pub(super) fn require_no_other(
     context: &Context,
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     preview: &UpgradePreview,
 ) -> Result<()> {
     let adds_policy = preview
@@ -26,11 +26,11 @@ pub(super) fn require_no_other(
         .objects
         .iter()
         .any(|changed| changed.what == ChangeKind::Created && changed.kind == "NetworkPolicy");
-    if !adds_policy || !has_default_policy(&change.release.profile) {
+    if !adds_policy || !has_default_policy(&request.release.profile) {
         return Ok(());
     }
 
-    let policies = fetch_policies(context, change);
+    let policies = fetch_policies(context, request);
     let reason = match policies.iter().flatten().next() {
         Some(policy) => format!("`{}` may currently be restricting them", object_name(policy)),
         None if policies.is_ok() => return Ok(()),
@@ -45,13 +45,14 @@ pub(super) fn require_no_other(
 
 /// Warns if a new release gets the default policy in a namespace that may restrict access to all
 /// its pods.
-pub(super) fn warning(context: &Context, change: &ReleaseChange<'_>) -> Option<Text> {
-    let is_new = change.state.release.is_missing() && change.state.namespace != Existence::Missing;
-    if !is_new || !has_default_policy(&change.release.profile) {
+pub(super) fn warning(context: &Context, request: &ChangeRequest<'_>) -> Option<Text> {
+    let is_new =
+        request.state.release.is_missing() && request.state.namespace != Existence::Missing;
+    if !is_new || !has_default_policy(&request.release.profile) {
         return None;
     }
 
-    let policies = fetch_policies(context, change);
+    let policies = fetch_policies(context, request);
     let subject = match policies.iter().flatten().find(|policy| restricts_all_pods(policy)) {
         Some(policy) => format!("`{}`", object_name(policy)),
         None if policies.is_ok() => return None,
@@ -81,7 +82,7 @@ fn restricts_all_pods(policy: &Value) -> bool {
     selects_all_pods && covers_ingress && !admits_all
 }
 
-fn fetch_policies(context: &Context, change: &ReleaseChange<'_>) -> Result<Vec<Value>, Failure> {
-    let list = kubectl::list_all(&change.release.target, "networkpolicies");
+fn fetch_policies(context: &Context, request: &ChangeRequest<'_>) -> Result<Vec<Value>, Failure> {
+    let list = kubectl::list_all(&request.release.target, "networkpolicies");
     context.tools.read(&list).require()
 }

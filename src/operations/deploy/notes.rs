@@ -48,7 +48,8 @@ pub(super) fn notes(change: &ReleaseChange<'_>, runs_helm: bool) -> PlanNotes {
 /// The risks that the deployed revision has in exactly the same form as the next one.
 fn standing_risks(change: &ReleaseChange<'_>) -> Vec<ErrorCode> {
     let Some(preview) = change.preview() else { return Vec::new() };
-    let deployed = lint::of_release(change.release, &preview.deployed, change.uses_khepri());
+    let deployed =
+        lint::of_release(change.release, &preview.deployed, change.next.uses_khepri(change.state));
 
     let (standing, new): (Vec<_>, Vec<_>) =
         change.forecast.iter().partition(|risk| deployed.iter().any(|old| old.title == risk.title));
@@ -82,7 +83,8 @@ fn is_fixed(change: &ReleaseChange<'_>, difference: &Difference, runs_helm: bool
         // The external Service and the users have their own steps.
         DriftKind::Exposure | DriftKind::MissingUser | DriftKind::RemovedUser => true,
         DriftKind::FeatureFlags => {
-            change.opt_ins.all_feature_flags || upgrade_path::series_to_prepare(change).is_some()
+            change.opt_ins.all_feature_flags
+                || upgrade_path::series_to_prepare(change, change.next).is_some()
         }
         DriftKind::Definitions => change.import.is_some(),
         _ => runs_helm && difference.is_fixed_by_upgrade(),

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use serde_json::Value;
 
 use super::phases::{DeployPlan, Phases};
-use super::release_change::{DeployCommand, ReleaseChange, Transition};
+use super::release_change::{ReleaseChange, Transition};
+use super::request::{ChangeRequest, DeployCommand};
 use super::settings_first::SettingsFirst;
 use super::steps::scale::{self, ScaleInput};
 use super::steps::{
@@ -25,7 +25,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::live::journal::{DeployOptions, SavedData};
-use crate::live::preview::render;
+use crate::live::preview::{UpgradePreview, render};
 use crate::live::state::BrokerSet;
 use crate::operations::brokers::login::log_in_and_prefetch;
 use crate::operations::brokers::rollout::Rollout;
@@ -65,7 +65,7 @@ pub struct Additions<'a> {
 /// A precondition fails. For example, the StorageClass doesn't exist, the release uses a different
 /// chart, or someone else owns the external Service.
 pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<DeployPlan> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let Additions {
         scaling,
         pruning,
@@ -83,10 +83,10 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     }
 
     // The Secrets and the Helm release.
-    let runs_helm = !change.opt_ins.without_chart && !is_unchanged(change, &change.values());
+    let runs_helm = !change.opt_ins.without_chart && !is_unchanged(change, change.preview());
     let settings_first = SettingsFirst::of(change, certificate.is_some());
     let transition = Transition { follows_settings: settings_first.is_some(), ..change.transition };
-    let change = &ReleaseChange { transition, ..change.clone() };
+    let change = &ReleaseChange { transition, ..*change };
     let rollout = rollout::plan(change, runs_helm);
     let mut phases = change_release(change, runs_helm, rollout.as_ref())?;
     if !change.transition.is_full_stop {
@@ -214,7 +214,7 @@ fn before_chart(
 }
 
 fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let brokers = plurals::count(release.profile.replicas, "broker");
     let revision = match state.release.get() {
         Some(deployed) => format!("revision {}, ", deployed.revision),
@@ -257,7 +257,7 @@ fn options(change: &ReleaseChange<'_>) -> DeployOptions {
 }
 
 fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
 
     let mut warnings = notes::warnings(change);
     warnings.extend(rollout::stream_warning(change));
@@ -289,7 +289,7 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
 }
 
 fn how_to_connect(change: &ReleaseChange<'_>) -> Vec<Text> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let profile = &release.profile;
     let name = &profile.name;
 
@@ -344,7 +344,7 @@ fn change_release(
 
     // Secrets come first, because clearing an interrupted revision can already delete them.
     let mut prepare = Vec::new();
-    prepare.extend(kept_secrets::keep(replaced_secrets::to_keep(change), &change.release.target));
+    prepare.extend(kept_secrets::keep(&change.next.secrets_to_keep, &change.release.target));
     prepare.extend(pending_release::clear(change.state, change.removes_brokers())?);
     prepare.extend(store_credentials::store(change));
     prepare.extend(upgrade_path::prepare_first_step(change));
@@ -364,42 +364,42 @@ fn change_release(
     Ok(Phases { create_secret, backup, prepare, helm: Some(helm), boot, ..Phases::default() })
 }
 
-fn store_secret_values(change: &ReleaseChange<'_>) -> Option<Step> {
-    secret_values::write_secret(change.release, change.state, &change.credentials.secrets.values)
+fn store_secret_values(request: &ChangeRequest<'_>) -> Option<Step> {
+    secret_values::write_secret(request.release, request.state, &request.credentials.secrets.values)
 }
 
 /// Whether the plan might change an existing release. Only then does Helm render the next revision.
-pub(super) fn might_change(change: &ReleaseChange<'_>) -> bool {
-    let Some(release) = change.state.release.get() else { return false };
+pub(super) fn might_change(request: &ChangeRequest<'_>) -> bool {
+    let Some(release) = request.state.release.get() else { return false };
 
     (!release.pending() || release.is_interrupted_upgrade())
-        && !change.opt_ins.without_chart
-        && change.state.foreign_chart(&change.release.profile).is_none()
-        && (change.opt_ins.all_feature_flags || !is_unchanged(change, &change.values()))
+        && !request.opt_ins.without_chart
+        && request.state.foreign_chart(&request.release.profile).is_none()
+        && (request.opt_ins.all_feature_flags || !is_unchanged(request, None))
 }
 
 /// Whether there is nothing to change: Helm has deployed this chart with these values, an upgrade
 /// wouldn't fix any drift, and mqctl's Secret contains the credentials.
-pub(super) fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
-    change.state.release.get().is_some_and(HelmRelease::deployed)
-        && change.state.stateful_set.is_some()
-        && !change.changes_replicas()
-        && change.credentials.to_generate().is_empty()
-        && change.has_complete_secret()
-        && store_secret_values(change).is_none()
-        && !drift::upgrade_fixes_drift(change.release, change.state)
-        && renders_same_objects(change, values)
+pub(super) fn is_unchanged(request: &ChangeRequest<'_>, preview: Option<&UpgradePreview>) -> bool {
+    request.state.release.get().is_some_and(HelmRelease::deployed)
+        && request.state.stateful_set.is_some()
+        && !request.changes_replicas()
+        && request.credentials.to_generate().is_empty()
+        && request.has_complete_secret()
+        && store_secret_values(request).is_none()
+        && !drift::upgrade_fixes_drift(request.release, request.state)
+        && renders_same_objects(request, preview)
 }
 
 /// The built-in chart keeps a digest of its values on the StatefulSet. Other charts have none, so
 /// Helm has to compare the manifests.
-fn renders_same_objects(change: &ReleaseChange<'_>, values: &Value) -> bool {
-    match change.release.profile.chart {
+fn renders_same_objects(request: &ChangeRequest<'_>, preview: Option<&UpgradePreview>) -> bool {
+    match request.release.profile.chart {
         ChartRef::Builtin => {
-            let set = change.state.stateful_set.as_ref();
-            set.and_then(|set| set.values_digest.as_deref()) == expected_digest(values)
+            let set = request.state.stateful_set.as_ref();
+            set.and_then(|set| set.values_digest.as_deref()) == expected_digest(&request.values())
         }
-        ChartRef::External(_) | ChartRef::Unknown => change.preview().is_some_and(|preview| {
+        ChartRef::External(_) | ChartRef::Unknown => preview.is_some_and(|preview| {
             preview.changes.objects.is_empty() && preview.foreign.is_empty()
         }),
     }
@@ -520,7 +520,7 @@ fn add_helm_notes(step: &mut Step, change: &ReleaseChange<'_>) {
 }
 
 fn helm_consequences(change: &ReleaseChange<'_>) -> Vec<Text> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let mut lines = profile_changes::ports(change);
 
     // Volumes without a StatefulSet are left from an earlier installation. Only a broker can tell
@@ -581,7 +581,7 @@ fn recreate_stuck_pods(change: &ReleaseChange<'_>, rollout: Option<&Rollout>) ->
 
 /// Keeps ordered pods from deadlocking when all of them start on existing volumes.
 fn start_ordered_peers(change: &ReleaseChange<'_>) -> Option<Step> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let was_shut_down = state.pods.is_empty() || state.journal.size_before_shutdown.is_some();
     let restarts_all =
         change.transition.is_full_stop || (was_shut_down && !state.claims.is_empty());

@@ -2,7 +2,9 @@
 
 use anyhow::Result;
 
-use super::release_change::{DeployCommand, ReleaseChange};
+use super::next_revision::NextRevision;
+use super::release_change::ReleaseChange;
+use super::request::{ChangeRequest, DeployCommand};
 use super::steps::{distribution, recreate_statefulset};
 use super::{revisions, rollout, version_check};
 use crate::chart::{EmbeddedChart, profile_hint};
@@ -23,31 +25,31 @@ use crate::text::{Command, Text, mqctl, text};
 ///
 /// # Errors
 /// The first check that fails (exit 78, or 65 for an unusable name or password).
-pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
-    let ReleaseChange { release, state, .. } = *change;
+pub(super) fn check_local(request: &ChangeRequest<'_>) -> Result<()> {
+    let ChangeRequest { release, state, .. } = *request;
     let profile = &release.profile;
 
     require_started(profile, state)?;
-    refuse(being_deleted(change))?;
-    refuse(not_installed(change))?;
+    refuse(being_deleted(request))?;
+    refuse(not_installed(request))?;
     refuse(keyword_as_name(release))?;
 
-    refuse(missing_storage_class(change))?;
-    refuse(other_volumes(change))?;
+    refuse(missing_storage_class(request))?;
+    refuse(other_volumes(request))?;
     refuse(other_chart(release, state))?;
-    refuse(revisions::leftover_volumes(change))?;
-    refuse(service_taken(change))?;
+    refuse(revisions::leftover_volumes(request))?;
+    refuse(service_taken(request))?;
 
     // The broker only creates its default user on a blank volume.
-    refuse(needs_profile_change(ErrorCode::Username, drift::username(&change.drift_input())))?;
-    refuse(unusable_password(change))?;
+    refuse(needs_profile_change(ErrorCode::Username, drift::username(&request.drift_input())))?;
+    refuse(unusable_password(request))?;
 
     // For an existing release, this has to wait for the brokers' responses.
     if !state.release.is_present() {
-        refuse(version_check::refused(change))?;
+        refuse(version_check::refused(request, &NextRevision::default(), None))?;
     }
-    refuse(fewer_brokers_without_chart(change))?;
-    refuse(fewer_brokers_without_stateful_set(change))
+    refuse(fewer_brokers_without_chart(request))?;
+    refuse(fewer_brokers_without_stateful_set(request))
 }
 
 /// Runs `check_local`, then the checks that need the preview and the brokers' responses.
@@ -57,7 +59,7 @@ pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
 pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
     check_local(change)?;
 
-    refuse(version_check::refused(change))?;
+    refuse(version_check::refused(change, change.next, change.compatibility))?;
     refuse(fatal_forecast(change))?;
     refuse(recreate_statefulset::refused(change))?;
     if change.transition.recreates_set {
@@ -95,21 +97,21 @@ fn needs_profile_change(code: ErrorCode, difference: Option<Difference>) -> Opti
 
 /// Refuses to change a RabbitmqCluster that is being deleted, because the change would be deleted
 /// with it.
-fn being_deleted(change: &ReleaseChange<'_>) -> Option<Failure> {
-    change.state.rabbitmq_cluster.as_ref()?.metadata.deletion_timestamp.as_ref()?;
+fn being_deleted(request: &ChangeRequest<'_>) -> Option<Failure> {
+    request.state.rabbitmq_cluster.as_ref()?.metadata.deletion_timestamp.as_ref()?;
 
-    let name = change.release.name();
+    let name = request.release.name();
     let message =
         format!("RabbitmqCluster `{name}` is waiting for the operator to finish deleting it");
     let failure = Failure::before_changes(ErrorKind::TimedOut, message)
-        .hint(operator::show_pods(&change.release.target).comment("then try again"))
+        .hint(operator::show_pods(&request.release.target).comment("then try again"))
         .code(ErrorCode::Operator);
     Some(failure)
 }
 
-fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let ReleaseChange { release, state, .. } = *change;
-    if change.operation == DeployCommand::Install || state.release.is_present() {
+fn not_installed(request: &ChangeRequest<'_>) -> Option<Failure> {
+    let ChangeRequest { release, state, .. } = *request;
+    if request.operation == DeployCommand::Install || state.release.is_present() {
         return None;
     }
 
@@ -139,13 +141,13 @@ fn keyword_as_name(release: &Release) -> Option<Failure> {
     Some(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint))
 }
 
-fn missing_storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let state = change.state;
+fn missing_storage_class(request: &ChangeRequest<'_>) -> Option<Failure> {
+    let state = request.state;
     if state.storage_class != Existence::Missing || !state.claims.is_empty() {
         return None;
     }
 
-    let desired = change.release.profile.storage.class.as_deref().unwrap_or_default();
+    let desired = request.release.profile.storage.class.as_deref().unwrap_or_default();
     let message = format!("`storage.class`: the cluster has no StorageClass `{desired}`");
     let hint = match state.storage_classes.as_deref() {
         None => {
@@ -159,13 +161,13 @@ fn missing_storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {
 
 /// Refuses a different size or StorageClass for volumes that were kept after a deletion, or that
 /// belong to a RabbitmqCluster being adopted. An install reuses them as they are.
-fn other_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let ReleaseChange { release, state, .. } = *change;
+fn other_volumes(request: &ChangeRequest<'_>) -> Option<Failure> {
+    let ChangeRequest { release, state, .. } = *request;
     if state.stateful_set.is_some() && !state.needs_adoption() {
         return None;
     }
 
-    let input = change.drift_input();
+    let input = request.drift_input();
     let other_class = drift::storage_class(&input, None);
     if let Some(failure) = needs_profile_change(ErrorCode::Volumes, other_class) {
         return Some(failure);
@@ -222,24 +224,24 @@ pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Fai
 
 /// Refuses a RabbitmqCluster whose Service name is taken. Helm only checks its own objects, not the
 /// operator's.
-fn service_taken(change: &ReleaseChange<'_>) -> Option<Failure> {
-    if !change.release.profile.uses_operator() || change.state.has_rabbitmq_cluster() {
+fn service_taken(request: &ChangeRequest<'_>) -> Option<Failure> {
+    if !request.release.profile.uses_operator() || request.state.has_rabbitmq_cluster() {
         return None;
     }
 
-    let service = change.state.service_without_operator.as_ref()?;
+    let service = request.state.service_without_operator.as_ref()?;
     let message = format!("`Service/{service}` already exists, and the operator needs that name");
     Some(refusal(ErrorCode::Ownership, &message).hint("set a different `release` in the profile"))
 }
 
 /// Refuses a password that the chart would mangle on its way to the broker. This only applies to
 /// new installations, so an existing release with such a password stays usable.
-fn unusable_password(change: &ReleaseChange<'_>) -> Option<Failure> {
-    if change.state.has_existing_data() {
+fn unusable_password(request: &ChangeRequest<'_>) -> Option<Failure> {
+    if request.state.has_existing_data() {
         return None;
     }
 
-    let failure = Failure::before_changes(ErrorKind::InvalidProfile, password_problem(change)?);
+    let failure = Failure::before_changes(ErrorKind::InvalidProfile, password_problem(request)?);
     Some(
         failure.hint(
             "remove it from its source and from the secrets file, and mqctl will generate one",
@@ -255,21 +257,21 @@ pub(super) fn password_warning(change: &ReleaseChange<'_>) -> Option<Text> {
     password_problem(change).map(Text::from)
 }
 
-fn password_problem(change: &ReleaseChange<'_>) -> Option<String> {
-    let password = change.credentials.secrets.get(SecretKind::Password)?;
-    let problem = change.release.profile.password_problem(password)?;
+fn password_problem(request: &ChangeRequest<'_>) -> Option<String> {
+    let password = request.credentials.secrets.get(SecretKind::Password)?;
+    let problem = request.release.profile.password_problem(password)?;
     Some(format!("`credentials.password`: {problem}"))
 }
 
 /// Refuses to remove brokers if another tool deploys the chart, because that tool would start them
 /// again.
-fn fewer_brokers_without_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
-    if !change.removes_brokers() || !change.opt_ins.without_chart {
+fn fewer_brokers_without_chart(request: &ChangeRequest<'_>) -> Option<Failure> {
+    if !request.removes_brokers() || !request.opt_ins.without_chart {
         return None;
     }
 
-    let set = change.state.stateful_set.as_ref()?;
-    let difference = drift::replicas(&change.drift_input(), set)?;
+    let set = request.state.stateful_set.as_ref()?;
+    let difference = drift::replicas(&request.drift_input(), set)?;
     let hint = Text::setting(format!("replicas: {}", set.replicas))
         .comment("in the profile, to keep all brokers");
     Some(refusal(ErrorCode::FewerNodes, &difference.message).hint(hint))
@@ -292,8 +294,8 @@ fn fewer_brokers_while_stopped(change: &ReleaseChange<'_>) -> Option<Failure> {
 /// Refuses to create a StatefulSet for only some of the brokers. On a deleted release's volumes,
 /// they would wait forever for the rest. If the pods are still running, Kubernetes would delete the
 /// rest without a handover.
-fn fewer_brokers_without_stateful_set(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let ReleaseChange { release, state, .. } = *change;
+fn fewer_brokers_without_stateful_set(request: &ChangeRequest<'_>) -> Option<Failure> {
+    let ChangeRequest { release, state, .. } = *request;
     if state.stateful_set.is_some() || state.claims.is_empty() {
         return None;
     }
@@ -372,7 +374,7 @@ fn repairs_rollout(change: &ReleaseChange<'_>) -> bool {
 /// Refuses a rolling restart while a broker is down, because that would take two out at the same
 /// time. An alarm only blocks a version upgrade, since any other change may be the fix for it.
 fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let size = state.stateful_set.as_ref()?.replicas as usize;
 
     // A pod that a quota or policy rejected doesn't exist, and Kubernetes won't restart any other
@@ -388,7 +390,7 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
         ExpectedHealth { any_cookie: true, any_password: true, ..ExpectedHealth::of(release) };
     expected.pods.truncate(size);
     let is_version_step = state.is_other_series(&release.profile.image.tag);
-    let problem = change.answers().find_map(|(pod, answer)| match answer {
+    let problem = change.next.answers.iter().find_map(|(pod, answer)| match answer {
         Ok(status) => {
             let mut status = status.clone();
             if !is_version_step {

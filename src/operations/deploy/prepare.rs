@@ -7,9 +7,11 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::change_preview::ChangePreview;
+use super::next_revision::NextRevision;
 use super::phases::DeployPlan;
 use super::planner::{self, Additions};
-use super::release_change::{Mode, OptIns, ReleaseChange, Transition};
+use super::release_change::{ReleaseChange, Transition};
+use super::request::{ChangeRequest, Mode, OptIns, continues_version_step};
 use super::revisions::Revisions;
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{distribution, recreate_statefulset, secret_values};
@@ -223,7 +225,7 @@ pub(crate) fn prepare_for(
     Ok(PreparedPlan { moving, ..PreparedPlan::prerequisite(plan, credentials) })
 }
 
-/// Previews the change and plans it. Each block below adds what it learns to the planner's input.
+/// Previews the change and plans it.
 pub(crate) fn plan_change(
     context: &Context,
     release: &Release,
@@ -246,10 +248,11 @@ pub(crate) fn plan_change(
     let (release, later) = version_steps.split_first().unwrap_or((release, &[]));
     let profile = &release.profile;
 
-    // Fail early on anything that the profile and the state already rule out.
-    let mut change = ReleaseChange {
+    // Later version steps can only be checked once every broker responds again.
+    let finishes_step_first = continues_version_step(release, state) && !later.is_empty();
+    let request = ChangeRequest {
         release,
-        later,
+        later: if finishes_step_first { &[] } else { later },
         state,
         now: context.now(),
         credentials,
@@ -258,67 +261,79 @@ pub(crate) fn plan_change(
         address_timeout: context.timeout_or(exposure::LIMIT),
         operation: mode.command(state),
         opt_ins,
-        next: None,
-        transition: Transition::default(),
-        compatibility: None,
-        intended: None,
-        import: None,
-        forecast: &[],
-        drift: &[],
     };
 
-    // Later version steps can only be checked once every broker responds again.
-    let finishes_step_first = change.continues_version_step() && !later.is_empty();
-    if finishes_step_first {
-        change.later = &[];
+    match plan_request(context, &request, mode)? {
+        PlannedChange::Change(step) if finishes_step_first => {
+            Ok(PlannedChange::Prerequisite(Box::new(step.to_plan())))
+        }
+        planned => Ok(planned),
     }
-    change.transition.is_full_stop = distribution::needs_shutdown(&change);
-    preconditions::check_local(&change)?;
-    secret_values::require_all(&change)?;
+}
+
+fn plan_request(
+    context: &Context,
+    request: &ChangeRequest<'_>,
+    mode: Mode,
+) -> Result<PlannedChange> {
+    let ChangeRequest { release, state, .. } = *request;
+    let profile = &release.profile;
+
+    // Fail early on anything that the profile and the state already rule out.
+    preconditions::check_local(request)?;
+    secret_values::require_all(request)?;
 
     // Fetch the definitions, and also the queues if the broker count is changing.
-    let scaling = scaling::fetch_checked(context, &change)?;
+    let scaling = scaling::fetch_checked(context, request)?;
     let PendingDefinitions { import, late_import, conflicts, pruning, warnings } =
-        PendingDefinitions::fetch(context, &change)?;
-    change.import = import.as_ref();
+        PendingDefinitions::fetch(context, request)?;
 
     // Render the next revision. Helm may fail because of objects that mqctl can adopt, so check for
     // those before reporting its error.
     let definitions = DefinitionsFile::readable(profile);
     let preview =
-        ChangePreview::fetch(context, &change, mode == Mode::Preview, definitions.as_ref());
-    if let Some(plan) = prerequisites::adoption(context, &change, &preview)? {
+        ChangePreview::fetch(context, request, mode == Mode::Preview, definitions.as_ref());
+    if let Some(plan) = prerequisites::adoption(context, request, &preview)? {
         return Ok(PlannedChange::Prerequisite(Box::new(plan)));
     }
     let preview = preview?;
-    change.next = preview.next.as_ref();
-    if let Some(plan) = prerequisites::pending_revision(&change)? {
+    let ChangePreview { next, objects } = &preview;
+    if let Some(plan) = prerequisites::pending_revision(request, next)? {
         return Ok(PlannedChange::Prerequisite(Box::new(plan)));
     }
-    change.transition.recreates_set = recreate_statefulset::recreates(&change);
-    let fallout = Revisions::fetch(context, &change, &preview.objects)?.check(context, &change)?;
-    change.intended = Some(&fallout.intended);
-    require_matching_chart(&change, &preview.objects)?;
-    require_new_objects_accepted(context, &change, &preview.objects)?;
+
+    // Find out what the revision takes away, and whether the cluster would accept it.
+    let fallout = Revisions::fetch(context, request, &preview)?.check(context, request, next)?;
+    require_matching_chart(request, objects)?;
+    require_new_objects_accepted(context, request, objects)?;
 
     // A refusal only gives the first reason, so show the user the full report as well.
-    let compatibility = version_check::fetch_compatibility(context, &change)?;
-    change.compatibility = compatibility.as_ref();
-    if let Some(compatibility) = compatibility.as_ref().filter(|it| it.breakage().is_some())
-        && version_check::refused(&change).is_some()
+    let compatibility = version_check::fetch_compatibility(context, request, next)?;
+    if let Some(compatibility) = &compatibility
+        && compatibility.breakage().is_some()
+        && version_check::refused(request, next, Some(compatibility)).is_some()
     {
         output::print_status(compatibility.page());
     }
 
-    // Find the next revision's risks and the current one's drift.
-    let forecast = find_risks(&change, &preview.objects);
-    let drift = find_drift(&change, definitions);
-    change.forecast = &forecast;
-    change.drift = &drift;
+    let change = ReleaseChange {
+        request,
+        next,
+        transition: Transition {
+            is_full_stop: distribution::needs_shutdown(request),
+            recreates_set: recreate_statefulset::recreates(request, next),
+            follows_settings: false,
+        },
+        compatibility: compatibility.as_ref(),
+        intended: &fallout.intended,
+        import: import.as_ref(),
+        forecast: &find_risks(request, &preview),
+        drift: &find_drift(request, next, definitions),
+    };
 
     // Plan the features around the release, and then the change as a whole.
     let removes_brokers = scaling.is_some() && change.removes_brokers();
-    let mut additions = plan_additions(context, &change, &preview.objects)?;
+    let mut additions = plan_additions(context, &change, objects)?;
     additions.warnings.extend(warnings.iter().chain(&pruning.warnings).map(Text::from));
     additions.omissions.conflicts = conflicts;
     let DeployPlan { mut outline, mut phases } =
@@ -329,11 +344,11 @@ pub(crate) fn plan_change(
     if phases.helm.is_none() {
         outline.warnings.extend(references::check(context, &change)?);
     }
-    outline.warnings.extend(check_exposed_ports(context, &change, &preview.objects)?);
-    outline.warnings.extend(network_warnings(context, &change, &preview.objects)?);
+    outline.warnings.extend(check_exposed_ports(context, &change, objects)?);
+    outline.warnings.extend(network_warnings(context, &change, objects)?);
     outline.warnings.extend(release.rehearsal_warning());
 
-    let dead = dead_values::find(&context.tools, profile, &credentials.secrets);
+    let dead = dead_values::find(&context.tools, profile, &request.credentials.secrets);
     outline.warnings.extend(dead_values::warnings(profile, &dead).into_iter().map(Text::from));
 
     // Only the complete plan shows whether it needs a backup, and which permissions.
@@ -347,9 +362,6 @@ pub(crate) fn plan_change(
     let plan = planned.to_plan();
     require_permissions(context, &change, &plan, removes_brokers)?;
 
-    if finishes_step_first {
-        return Ok(PlannedChange::Prerequisite(Box::new(plan)));
-    }
     Ok(PlannedChange::Change(Box::new(planned)))
 }
 
@@ -359,7 +371,7 @@ fn require_permissions(
     plan: &Plan,
     removes_brokers: bool,
 ) -> Result<()> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     require_permissions_for(plan.ops(), state, &release.target)?;
 
     // Few upgrades need these permissions, so the first observation didn't check them.
@@ -448,8 +460,8 @@ pub(crate) fn read_to_change(
     Ok(state)
 }
 
-fn require_matching_chart(change: &ReleaseChange<'_>, objects: &[Value]) -> Result<()> {
-    let ReleaseChange { release, state, .. } = *change;
+fn require_matching_chart(request: &ChangeRequest<'_>, objects: &[Value]) -> Result<()> {
+    let ChangeRequest { release, state, .. } = *request;
 
     // The API server's dry run and the forecast report a malformed StatefulSet.
     let rendered = StatefulSet::find(objects, &release.names.stateful_set).ok().flatten();
@@ -461,12 +473,12 @@ fn require_matching_chart(change: &ReleaseChange<'_>, objects: &[Value]) -> Resu
 /// Asks the API server whether it would accept the objects for a first install or a rebuild.
 fn require_new_objects_accepted(
     context: &Context,
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     objects: &[Value],
 ) -> Result<()> {
-    let state = change.state;
-    let target = &change.release.target;
-    let namespace = match change.opt_ins.replaces_release {
+    let state = request.state;
+    let target = &request.release.target;
+    let namespace = match request.opt_ins.replaces_release {
         // The old objects still exist and count against the quota, so run the check in the
         // `default` namespace.
         true if target.namespace != "default" => Existence::Missing,
@@ -477,8 +489,8 @@ fn require_new_objects_accepted(
     require_accepted(&context.tools, target, namespace, objects)
 }
 
-fn find_risks(change: &ReleaseChange<'_>, objects: &[Value]) -> Vec<Finding> {
-    let ReleaseChange { release, state, .. } = *change;
+fn find_risks(request: &ChangeRequest<'_>, preview: &ChangePreview) -> Vec<Finding> {
+    let ChangeRequest { release, state, .. } = *request;
     let profile = &release.profile;
 
     // Without values, the built-in chart has no risks to report.
@@ -487,16 +499,21 @@ fn find_risks(change: &ReleaseChange<'_>, objects: &[Value]) -> Vec<Finding> {
     let risks = if is_default_installation {
         Vec::new()
     } else {
-        lint::of_release(release, objects, change.uses_khepri())
+        lint::of_release(release, &preview.objects, preview.next.uses_khepri(state))
     };
     lint::for_live_cluster(risks, state, release)
 }
 
 /// The differences between the profile and the release, including those that the brokers report.
-fn find_drift(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> Vec<Difference> {
-    let ReleaseChange { release, state, .. } = *change;
-    let answers = change
-        .answers()
+fn find_drift(
+    request: &ChangeRequest<'_>,
+    next: &NextRevision,
+    definitions: Option<Definitions>,
+) -> Vec<Difference> {
+    let ChangeRequest { release, state, .. } = *request;
+    let answers = next
+        .answers
+        .iter()
         .filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)))
         .collect();
 
@@ -509,7 +526,7 @@ fn plan_additions<'a>(
     change: &ReleaseChange<'_>,
     objects: &[Value],
 ) -> Result<Additions<'a>> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let Release { profile, target, names } = release;
     let mut additions = Additions::default();
 
@@ -526,7 +543,7 @@ fn plan_additions<'a>(
     // Every plan with steps tests the login itself.
     let may_have_no_steps = !issues_certificate
         && state.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
-        && (change.opt_ins.without_chart || planner::is_unchanged(change, &change.values()));
+        && (change.opt_ins.without_chart || planner::is_unchanged(change, change.preview()));
     if profile.tls_secret().is_some() && may_have_no_steps {
         let login = tls_login::log_in(&profile.credentials.username);
         let reply = context
@@ -561,7 +578,7 @@ fn check_exposed_ports(
     change: &ReleaseChange<'_>,
     objects: &[Value],
 ) -> Result<Vec<Text>> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let profile = &release.profile;
     let is_new = |port: &ExposedPort| {
         let mut exposed = state.external.iter().flat_map(|service| &service.spec.ports);
@@ -592,7 +609,7 @@ fn network_warnings(
     change: &ReleaseChange<'_>,
     objects: &[Value],
 ) -> Result<Vec<Text>> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let is_exposed_by_chart = objects.iter().any(|object| {
         object["kind"] == "Service"
             && matches!(object["spec"]["type"].as_str(), Some("NodePort" | "LoadBalancer"))

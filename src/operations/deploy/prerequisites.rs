@@ -4,8 +4,9 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::change_preview::{self, ChangePreview};
-use super::release_change::ReleaseChange;
-use super::steps::{adopt_objects, replaced_secrets};
+use super::next_revision::NextRevision;
+use super::request::ChangeRequest;
+use super::steps::adopt_objects;
 use crate::context::Context;
 use crate::engine::{Plan, Step, Verb, kept_secrets};
 use crate::helm;
@@ -21,23 +22,23 @@ use crate::operations::{pending_release, rollback};
 /// There are such objects, and mqctl is unable or not allowed to adopt them.
 pub(super) fn adoption(
     context: &Context,
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     preview: &Result<ChangePreview>,
 ) -> Result<Option<Plan>> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *request;
     let objects = match preview {
         Ok(preview) => new_objects(state, preview),
         Err(error) if helm::is_about_ownership(error) => {
-            change_preview::render_offline(context, change)?
+            change_preview::render_offline(context, request)?
         }
         Err(_) => return Ok(None),
     };
 
     let conflicts = ownership::fetch_conflicts(&context.tools, &release.target, &objects)?;
-    let command_name = change.operation.command_name();
+    let command_name = request.operation.command_name();
     match adopt_objects::refusal(&release.profile, command_name, &conflicts) {
         None => Ok(None),
-        Some(_) if change.opt_ins.adopt && adopt_objects::can_adopt(&conflicts) => {
+        Some(_) if request.opt_ins.adopt && adopt_objects::can_adopt(&conflicts) => {
             Ok(Some(adopt_objects::plan(release, state, command_name, &conflicts)))
         }
         Some(refusal) => Err(refusal.into()),
@@ -46,7 +47,7 @@ pub(super) fn adoption(
 
 /// The objects that the change creates, and that might already exist.
 fn new_objects(state: &ClusterState, preview: &ChangePreview) -> Vec<Value> {
-    let Some(upgrade) = preview.next.as_ref().and_then(|next| next.preview.as_ref()) else {
+    let Some(upgrade) = &preview.next.preview else {
         // Without a release, all objects are new. But none can exist in a missing namespace.
         if state.release.is_missing() && state.namespace != Existence::Missing {
             return preview.objects.clone();
@@ -65,8 +66,11 @@ fn new_objects(state: &ClusterState, preview: &ChangePreview) -> Vec<Value> {
 
 /// Clears a pending Helm revision during a paused rollout. mqctl needs a preview to pace a change
 /// and roll it back, and Helm can't render one while the release is pending.
-pub(super) fn pending_revision(change: &ReleaseChange<'_>) -> Result<Option<Plan>> {
-    let ReleaseChange { release, state, .. } = *change;
+pub(super) fn pending_revision(
+    request: &ChangeRequest<'_>,
+    next: &NextRevision,
+) -> Result<Option<Plan>> {
+    let ChangeRequest { release, state, .. } = *request;
     let Some(good) = rollback::pending(state) else { return Ok(None) };
     if !state.is_rollout_paused() {
         return Ok(None);
@@ -78,11 +82,10 @@ pub(super) fn pending_revision(change: &ReleaseChange<'_>) -> Result<Option<Plan
         .record(&release.target, move |journal| journal.last_good = Some(renewed.clone()))
         .internal();
 
-    let mut steps =
-        Vec::from_iter(kept_secrets::keep(replaced_secrets::to_keep(change), &release.target));
+    let mut steps = Vec::from_iter(kept_secrets::keep(&next.secrets_to_keep, &release.target));
     steps.extend([record, clear]);
     Ok(Some(Plan {
         summary: "Clear Helm's unfinished revision, then upgrade in a second plan".to_owned(),
-        ..Plan::new(change.operation.command_name(), release, state, steps)
+        ..Plan::new(request.operation.command_name(), release, state, steps)
     }))
 }

@@ -4,6 +4,7 @@
 use anyhow::Result;
 
 use super::release_change::ReleaseChange;
+use super::request::ChangeRequest;
 use super::rollout;
 use crate::context::Context;
 use crate::helm::HelmRelease;
@@ -15,7 +16,7 @@ use crate::text::Text;
 /// # Errors
 /// An object is missing (exit 78). Nothing was changed.
 pub(super) fn check(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Text>> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let Some(set) = state.stateful_set_spec() else { return Ok(None) };
     if !starts_pods(change) {
         return Ok(None);

@@ -2,10 +2,10 @@
 //! both accept even though they take something away: the brokers' data, or a feature that's in use.
 
 use anyhow::Result;
-use serde_json::Value;
 
-use super::change_preview::render_offline;
-use super::release_change::ReleaseChange;
+use super::change_preview::{ChangePreview, render_offline};
+use super::next_revision::NextRevision;
+use super::request::ChangeRequest;
 use crate::context::Context;
 use crate::diagnosis::forecast::compatibility::removals::{self, Removals};
 use crate::diagnosis::forecast::compatibility::restrictions::Restrictions;
@@ -31,39 +31,44 @@ impl Revisions {
     /// Only calls Helm after an interrupted upgrade, which has no preview.
     pub(super) fn fetch(
         context: &Context,
-        change: &ReleaseChange<'_>,
-        rendered: &[Value],
+        request: &ChangeRequest<'_>,
+        preview: &ChangePreview,
     ) -> Result<Self> {
         let is_pending =
-            change.state.release.get().is_some_and(HelmRelease::is_interrupted_upgrade);
-        if !is_pending || change.opt_ins.without_chart {
-            let deployed = change.preview().map_or(&[][..], |preview| &preview.deployed);
+            request.state.release.get().is_some_and(HelmRelease::is_interrupted_upgrade);
+        if !is_pending || request.opt_ins.without_chart {
+            let deployed = preview.next.preview.as_ref().map_or(&[][..], |it| &it.deployed);
             return Ok(Self {
                 deployed: RenderedRelease::new(deployed.to_vec()),
-                next: RenderedRelease::new(rendered.to_vec()),
+                next: RenderedRelease::new(preview.objects.clone()),
             });
         }
 
-        let reply = context.tools.run(&helm::manifest(&change.release.target))?;
+        let reply = context.tools.run(&helm::manifest(&request.release.target))?;
         let deployed = RenderedRelease::parse(&helm::read_manifest(&reply)?);
-        Ok(Self { deployed, next: RenderedRelease::new(render_offline(context, change)?) })
+        Ok(Self { deployed, next: RenderedRelease::new(render_offline(context, request)?) })
     }
 
     /// Returns what the user has to confirm.
     ///
     /// # Errors
     /// The brokers would start without their data.
-    pub(super) fn check(&self, context: &Context, change: &ReleaseChange<'_>) -> Result<Fallout> {
+    pub(super) fn check(
+        &self,
+        context: &Context,
+        request: &ChangeRequest<'_>,
+        next: &NextRevision,
+    ) -> Result<Fallout> {
         // The engine's gate would refuse this too. But such a change often touches an immutable
         // field as well, and the planner must not first suggest recreating the StatefulSet.
-        if !change.opt_ins.replaces_release {
+        if !request.opt_ins.replaces_release {
             let data =
-                ExistingData::of(change.release, change.state).with_statuses(change.statuses());
-            data.check(change.release, &self.deployed, &self.next)?;
+                ExistingData::of(request.release, request.state).with_statuses(next.statuses());
+            data.check(request.release, &self.deployed, &self.next)?;
         }
 
-        let mut fallout = self.check_removals(context, change)?;
-        self.add_restrictions(context, change, &mut fallout);
+        let mut fallout = self.check_removals(context, request, next)?;
+        self.add_restrictions(context, request, &mut fallout);
         Ok(fallout)
     }
 
@@ -73,16 +78,16 @@ impl Revisions {
     fn add_restrictions(
         &self,
         context: &Context,
-        change: &ReleaseChange<'_>,
+        request: &ChangeRequest<'_>,
         fallout: &mut Fallout,
     ) {
-        let name = &change.release.target.release;
+        let name = &request.release.target.release;
         let is_confirmed = context.globals.confirm.as_ref() == Some(name);
         let Restrictions { ended_logins, mut edits } =
             Restrictions::between(&self.deployed, &self.next);
 
         // These need the release name anyway, so it says nothing about an edit that comes along.
-        if change.removes_brokers() || change.opt_ins.prune {
+        if request.removes_brokers() || request.opt_ins.prune {
             edits.clear();
         }
 
@@ -100,7 +105,7 @@ impl Revisions {
         }
 
         // The operator runs its own rollouts.
-        if !announcements.is_empty() && !change.release.profile.uses_operator() {
+        if !announcements.is_empty() && !request.release.profile.uses_operator() {
             announcements.push(if is_confirmed {
                 "  because of --confirm, that won't stop the rollout".to_owned()
             } else {
@@ -116,13 +121,18 @@ impl Revisions {
     }
 
     /// Only queries the brokers if the change removes something.
-    fn check_removals(&self, context: &Context, change: &ReleaseChange<'_>) -> Result<Fallout> {
-        let state = change.state;
-        if change.preview().is_some_and(|it| it.changes.objects.is_empty()) {
+    fn check_removals(
+        &self,
+        context: &Context,
+        request: &ChangeRequest<'_>,
+        next: &NextRevision,
+    ) -> Result<Fallout> {
+        let state = request.state;
+        if next.preview.as_ref().is_some_and(|it| it.changes.objects.is_empty()) {
             return Ok(Fallout::default());
         }
 
-        let tag = &change.final_profile().image.tag;
+        let tag = &request.final_profile().image.tag;
         let Some(removals) = Removals::between(&self.deployed, &self.next, tag) else {
             return Ok(Fallout::default());
         };
@@ -183,9 +193,9 @@ impl Fallout {
 }
 
 /// A deleted release has no revision to compare with, so only its volumes show where the data is.
-pub(super) fn leftover_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let claim = change.state.former_claims.first()?;
-    let name = &change.release.profile.name;
+pub(super) fn leftover_volumes(request: &ChangeRequest<'_>) -> Option<Failure> {
+    let claim = request.state.former_claims.first()?;
+    let name = &request.release.profile.name;
 
     let message = format!(
         "the brokers would start empty: their data is in `{claim}`, but this chart uses \
@@ -201,9 +211,4 @@ pub(super) fn leftover_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
         "` to delete it"
     ];
     Some(refusal(ErrorCode::Volumes, &message).hint(restore).hint(afterward))
-}
-
-/// What the change is meant to end. After Helm has run, only the journal knows.
-pub(super) fn intended(change: &ReleaseChange<'_>) -> Intended {
-    change.intended.cloned().unwrap_or_default()
 }

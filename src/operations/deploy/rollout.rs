@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use super::release_change::ReleaseChange;
-use super::revisions;
+use super::request::ChangeRequest;
 use super::steps::reconfigure;
 use crate::diagnosis::health::stop_safety::StopSafety;
 use crate::engine::{Step, Verb};
@@ -16,7 +16,8 @@ use crate::text::{Text, mqctl, text};
 
 /// `None` unless the change restarts a running broker, or follows one that began to.
 pub(super) fn plan(change: &ReleaseChange<'_>, runs_helm: bool) -> Option<Rollout> {
-    let ReleaseChange { release, state, transition, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
+    let transition = change.transition;
     if change.opt_ins.without_chart || transition.is_full_stop {
         return None;
     }
@@ -41,7 +42,8 @@ pub(super) fn plan(change: &ReleaseChange<'_>, runs_helm: bool) -> Option<Rollou
 
 /// Whether Helm will leave a pause in place, and nobody else owns the rollout.
 pub(super) fn is_paced(change: &ReleaseChange<'_>) -> bool {
-    let ReleaseChange { release, state, transition, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
+    let transition = change.transition;
     let Some(set) = &state.stateful_set else { return false };
     let has_other_owner = release.target.has_operator || state.git_sync.is_some();
     if (has_other_owner && !set.is_paused) || transition.recreates_set {
@@ -75,7 +77,7 @@ fn has_restarted_for_settings(change: &ReleaseChange<'_>) -> bool {
 pub(super) fn begin(change: &ReleaseChange<'_>, rollout: &Rollout, runs_helm: bool) -> Step {
     let state = change.state;
     let step = Step::changes(Verb::START, "the rollout", "records how well each broker serves");
-    let mut step = rollout.measure(step.internal(), revisions::intended(change));
+    let mut step = rollout.measure(step.internal(), change.intended.clone());
     if !runs_helm {
         return step;
     }

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use super::release_change::ReleaseChange;
+use super::request::ChangeRequest;
 use super::steps::scale::{self, ScaleInput};
 use crate::context::Context;
 use crate::live::queues::fetch_queues;
@@ -15,14 +15,14 @@ use crate::rabbitmq::inventory;
 /// The cluster is not ready for the change.
 pub(super) fn fetch_checked<'a>(
     context: &Context,
-    change: &ReleaseChange<'a>,
+    request: &ChangeRequest<'a>,
 ) -> Result<Option<ScaleInput<'a>>> {
-    let Some(live) = scale::live_replicas(change) else { return Ok(None) };
-    let release = change.release;
-    let state = change.state;
+    let Some(live) = scale::live_replicas(request) else { return Ok(None) };
+    let release = request.release;
+    let state = request.state;
 
     let queues = fetch_queues(context, release, state.ready().next())?;
-    let inventory = if change.removes_brokers() {
+    let inventory = if request.removes_brokers() {
         let query = inventory::query(&release.target, &release.names.pods[0]);
         inventory::read(&context.tools.run(&query)?)
     } else {
@@ -31,6 +31,6 @@ pub(super) fn fetch_checked<'a>(
     let backup = backup::file(context, &release.target)?;
 
     let input = ScaleInput { release, live, state, queues, inventory, backup };
-    scale::check(change, &input)?;
+    scale::check(request, &input)?;
     Ok(Some(input))
 }

@@ -3,6 +3,7 @@
 //! they can still be rolled back.
 
 use super::release_change::{ReleaseChange, Transition};
+use super::request::ChangeRequest;
 use super::steps::{reconfigure, recreate_statefulset, trial};
 use super::way_back::{self, WayBack};
 use super::{profile_changes, rollout};
@@ -24,12 +25,8 @@ impl SettingsFirst {
     /// `None` unless the change is a mixed one, and its settings alone have a way back.
     pub(super) fn of(change: &ReleaseChange<'_>, issues_certificate: bool) -> Option<Self> {
         let release = without_final_changes(change)?;
-        let settings = ReleaseChange {
-            release: &release,
-            later: &[],
-            transition: Transition::default(),
-            ..change.clone()
-        };
+        let request = &ChangeRequest { release: &release, later: &[], ..change.request.clone() };
+        let settings = ReleaseChange { request, transition: Transition::default(), ..*change };
         if !settings.has_complete_secret() {
             return None;
         }
@@ -62,7 +59,8 @@ impl SettingsFirst {
 
 /// The desired release, but with the current version, number of brokers and volume size.
 fn without_final_changes(change: &ReleaseChange<'_>) -> Option<Release> {
-    let ReleaseChange { release, state, transition, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
+    let transition = change.transition;
     let set = state.stateful_set.as_ref()?;
     change.preview()?;
 

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::prepare::{self, PreparedPlan};
-use super::release_change::{Mode, OptIns};
+use super::request::{Mode, OptIns};
 use super::upgrade_path;
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;

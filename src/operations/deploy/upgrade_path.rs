@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+use super::next_revision::NextRevision;
 use super::release_change::ReleaseChange;
-use super::{revisions, rollout};
+use super::request::ChangeRequest;
+use super::rollout;
 use crate::diagnosis::finding::Fix;
 use crate::diagnosis::forecast::frozen_image::{FrozenImage, end_of_line, is_past_the_end};
 use crate::engine::roll_call::CheckApplications;
@@ -291,22 +293,26 @@ fn unknown_tag(image: &Image, series: Series) -> Failure {
 
 /// The series that all brokers are running, if the plan is allowed to enable its feature flags
 /// before the first version step.
-pub(super) fn series_to_prepare(change: &ReleaseChange<'_>) -> Option<Series> {
-    if !change.opt_ins.feature_flags {
+pub(super) fn series_to_prepare(
+    request: &ChangeRequest<'_>,
+    next: &NextRevision,
+) -> Option<Series> {
+    if !request.opt_ins.feature_flags {
         return None;
     }
 
-    let mut running = change
-        .answers()
+    let mut running = next
+        .answers
+        .iter()
         .map(|(_, answer)| Series::parse(answer.as_ref().ok()?.version.as_deref()?));
     let from = running.next()??;
-    let to = Series::parse(&change.release.profile.image.tag)?;
+    let to = Series::parse(&request.release.profile.image.tag)?;
     (to > from && running.all(|series| series == Some(from))).then_some(from)
 }
 
 /// Enables the feature flags for the first version step, unless they're already enabled.
 pub(super) fn prepare_first_step(change: &ReleaseChange<'_>) -> Option<Step> {
-    let from = series_to_prepare(change)?;
+    let from = series_to_prepare(change, change.next)?;
     let is_prepared = change.statuses().all(|status| {
         status.flags_off.as_ref().is_some_and(Vec::is_empty)
             && (from != LAST_WITH_MNESIA || status.khepri == Some(true))
@@ -372,7 +378,7 @@ fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
         &[Kind::Secret.named(&names.secret)],
         secret.manifest(),
     ));
-    step = rollout.measure(step, revisions::intended(change));
+    step = rollout.measure(step, change.intended.clone());
     step = rollout.pause(step).deploy(change.deploy(release));
 
     rollout

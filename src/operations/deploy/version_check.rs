@@ -5,7 +5,8 @@ use std::fmt::Display;
 use anyhow::Result;
 use strum::VariantArray as _;
 
-use super::release_change::ReleaseChange;
+use super::next_revision::NextRevision;
+use super::request::ChangeRequest;
 use super::upgrade_path;
 use crate::chart::ChartRef;
 use crate::context::Context;
@@ -56,69 +57,75 @@ impl<'a> Broker<'a> {
 /// Refuses a RabbitMQ version that can't safely use the existing volumes. For example, 4.3 destroys
 /// the metadata of a 4.0 cluster on Mnesia while every pod stays ready. A different patch release
 /// in the same series is harmless.
-pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let desired_tag = &change.release.profile.image.tag;
-    if versions::is_too_old(&change.release.profile.image.repository, desired_tag) {
-        return Some(too_old(change));
+pub(super) fn refused(
+    request: &ChangeRequest<'_>,
+    next: &NextRevision,
+    compatibility: Option<&Compatibility>,
+) -> Option<Failure> {
+    let desired_tag = &request.release.profile.image.tag;
+    if versions::is_too_old(&request.release.profile.image.repository, desired_tag) {
+        return Some(too_old(request));
     }
 
     let desired_series = Series::parse(desired_tag);
-    let brokers: Vec<Broker<'_>> = change
-        .answers()
+    let brokers: Vec<Broker<'_>> = next
+        .answers
+        .iter()
         .filter_map(|(pod, answer)| Broker::from_status(pod, answer.as_ref().ok()?))
         .collect();
 
     if desired_series.is_some_and(|desired| brokers.iter().any(|broker| broker.series > desired)) {
-        return Some(unsupported(change, &brokers, &UpgradeError::Downgrade));
+        return Some(unsupported(request, &brokers, &UpgradeError::Downgrade));
     }
 
-    if let Some(failure) = downgrade_of_silent_broker(change) {
+    if let Some(failure) = downgrade_of_silent_broker(request) {
         return Some(failure);
     }
 
     // Another tool has already upgraded the version.
-    let runs_desired_tag = change.state.pods.iter().any(|pod| pod.has_tag(desired_tag));
-    if change.opt_ins.without_chart && runs_desired_tag {
+    let runs_desired_tag = request.state.pods.iter().any(|pod| pod.has_tag(desired_tag));
+    if request.opt_ins.without_chart && runs_desired_tag {
         return None;
     }
 
-    let existing_tag = change.state.volume_image()?;
+    let existing_tag = request.state.volume_image()?;
     let is_same_series = desired_series.is_some() && Series::parse(existing_tag) == desired_series;
     if existing_tag == desired_tag || is_same_series {
         return None;
     }
 
-    let never_booted = brokers.is_empty() && change.state.secret_annotations.booted.is_none();
-    if never_booted || change.opt_ins.without_chart || !change.state.release.is_present() {
-        return Some(needs_upgrade(change, existing_tag));
+    let never_booted = brokers.is_empty() && request.state.secret_annotations.booted.is_none();
+    if never_booted || request.opt_ins.without_chart || !request.state.release.is_present() {
+        return Some(needs_upgrade(request, next, existing_tag));
     }
 
     // The step passed its checks when it began, and this change may be what a failed broker needs.
-    if change.continues_version_step() {
+    if request.continues_version_step() {
         return None;
     }
-    refused_version_step(change, &brokers)
+    refused_version_step(request, next, compatibility, &brokers)
 }
 
 /// Asks the brokers what the new version would break. Returns `None` if the upgrade stays within a
 /// series and has no breaking changes, or if a broker doesn't respond.
 pub(super) fn fetch_compatibility(
     context: &Context,
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
+    next: &NextRevision,
 ) -> Result<Option<Compatibility>> {
-    let running = change.statuses().filter(|status| status.running == Some(true));
+    let running = next.statuses().filter(|status| status.running == Some(true));
     let from = running.filter_map(|status| Version::parse(status.version.as_deref()?)).min();
-    let Some((from, to)) = from.zip(Version::parse(&change.final_profile().image.tag)) else {
+    let Some((from, to)) = from.zip(Version::parse(&request.final_profile().image.tag)) else {
         return Ok(None);
     };
 
     let matters = from.0 < to.0 || Habit::VARIANTS.iter().any(|it| it.breaks_between(from, to));
-    let is_applied = change.state.volume_image() == Some(&change.final_profile().image.tag);
+    let is_applied = request.state.volume_image() == Some(&request.final_profile().image.tag);
     if !matters || is_applied {
         return Ok(None);
     }
 
-    let applications = Applications::fetch(context, change.release, &compatibility::QUERY);
+    let applications = Applications::fetch(context, request.release, &compatibility::QUERY);
     context.stop_if_interrupted()?;
 
     // Other checks catch a broker that doesn't respond, but not one that lacks a function.
@@ -139,9 +146,9 @@ pub(super) fn fetch_compatibility(
     }
     let Ok(applications) = applications else { return Ok(None) };
 
-    let releases = [change.release].into_iter().chain(change.later);
+    let releases = [request.release].into_iter().chain(request.later);
     let tags: Vec<String> = releases.map(|release| release.profile.image.tag.clone()).collect();
-    let mut compatibility = Compatibility::new(change.release, &applications, &tags);
+    let mut compatibility = Compatibility::new(request.release, &applications, &tags);
     if let Some(compatibility) = &mut compatibility {
         compatibility.is_verbose = context.globals.verbose > 0;
     }
@@ -149,15 +156,15 @@ pub(super) fn fetch_compatibility(
 }
 
 /// In the middle of a version step, a broker that is down may already have converted its data.
-fn downgrade_of_silent_broker(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let Release { profile, target, .. } = change.release;
-    let tag = change.state.paused_version_step(target)?;
+fn downgrade_of_silent_broker(request: &ChangeRequest<'_>) -> Option<Failure> {
+    let Release { profile, target, .. } = request.release;
+    let tag = request.state.paused_version_step(target)?;
     if Series::parse(&profile.image.tag)? >= Series::parse(tag)? {
         return None;
     }
 
     // A pod that hasn't started may have had a predecessor that did, unless the image is missing.
-    let state = change.state;
+    let state = request.state;
     let partition = state.stateful_set_spec()?.update_strategy.partition();
     let may_have_run = |(ordinal, name): &(usize, &String)| match state
         .pods
@@ -174,38 +181,38 @@ fn downgrade_of_silent_broker(change: &ReleaseChange<'_>) -> Option<Failure> {
 
     let message = format!(
         "`{}`: {tag} may have converted the data of `{pod}`, and RabbitMQ can't be downgraded",
-        version_field(change)
+        version_field(request)
     );
     let keep = Text::setting(profile.line_for_tag(tag)).comment("in the profile");
     let doctor = mqctl!["doctor", profile.name].comment("shows why the broker is down");
     Some(refusal(ErrorCode::VersionStep, &message).hint(keep).hint(doctor))
 }
 
-fn too_old(change: &ReleaseChange<'_>) -> Failure {
+fn too_old(request: &ChangeRequest<'_>) -> Failure {
     let message = format!(
         "`{}`: mqctl needs RabbitMQ {} or later, not {}",
-        version_field(change),
+        version_field(request),
         versions::OLDEST,
-        change.release.profile.image.tag
+        request.release.profile.image.tag
     );
     refusal(ErrorCode::VersionStep, &message)
         .hint("choose a newer one; the last 3.8 release is 3.8.34")
 }
 
 /// Refuses to install onto volumes from a different series.
-fn needs_upgrade(change: &ReleaseChange<'_>, existing_tag: &str) -> Failure {
-    let profile = &change.release.profile;
+fn needs_upgrade(request: &ChangeRequest<'_>, next: &NextRevision, existing_tag: &str) -> Failure {
+    let profile = &request.release.profile;
     let message = format!(
         "`{field}`: the volumes of `{release}` were written by {existing_tag}, not {desired_tag}",
-        field = version_field(change),
-        release = change.release.name(),
+        field = version_field(request),
+        release = request.release.name(),
         desired_tag = profile.image.tag,
     );
     let keep = Text::setting(profile.line_for_tag(existing_tag))
         .comment("in the profile; upgrade afterward");
     let mut failure = refusal(ErrorCode::VersionStep, &message).hint(keep);
 
-    if change.is_failed_first_install() {
+    if request.is_failed_first_install(next) {
         let purge = mqctl!["delete", profile.name, "--purge"];
         failure = failure.hint(text![format!("if {existing_tag} never ran: "), purge]);
     }
@@ -213,62 +220,68 @@ fn needs_upgrade(change: &ReleaseChange<'_>, existing_tag: &str) -> Failure {
 }
 
 /// Refuses an upgrade that RabbitMQ does not support from the versions that the brokers report.
-fn refused_version_step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
-    let Some(to) = Series::parse(&change.release.profile.image.tag) else {
+fn refused_version_step(
+    request: &ChangeRequest<'_>,
+    next: &NextRevision,
+    compatibility: Option<&Compatibility>,
+    brokers: &[Broker<'_>],
+) -> Option<Failure> {
+    let Some(to) = Series::parse(&request.release.profile.image.tag) else {
         let reason = "mqctl cannot tell the RabbitMQ version from this tag";
         let hint = "start the tag with the version, such as 4.2.1-ours";
-        return Some(refuse(change, brokers, reason).hint(hint));
+        return Some(refuse(request, brokers, reason).hint(hint));
     };
-    if brokers.is_empty() || brokers.len() != change.state.pods.len() {
+    if brokers.is_empty() || brokers.len() != request.state.pods.len() {
         let reason =
             "not all brokers are responding, and the upgrade path depends on their metadata store";
-        return Some(unresponsive(change, brokers, reason));
+        return Some(unresponsive(request, brokers, reason));
     }
 
     // If the plan enables the feature flags first, they count as enabled.
     let before = brokers.iter().map(Broker::version_and_flags);
-    let before: Vec<BrokerVersion<'_>> = match upgrade_path::series_to_prepare(change) {
+    let before: Vec<BrokerVersion<'_>> = match upgrade_path::series_to_prepare(request, next) {
         Some(_) => before.map(BrokerVersion::with_all_flags).collect(),
         None => before.collect(),
     };
     if let Err(error) = versions::check_upgrade(&before, to) {
-        return Some(unsupported(change, brokers, &error));
+        return Some(unsupported(request, brokers, &error));
     }
 
-    if let Some(failure) = early_patch(change, brokers).or_else(|| removed_setting(change, brokers))
+    if let Some(failure) =
+        early_patch(request, brokers).or_else(|| removed_setting(request, brokers))
     {
         return Some(failure);
     }
 
     // If all brokers are already running the new series, there is nothing left to predict.
-    let last = Series::parse(&change.final_profile().image.tag)?;
+    let last = Series::parse(&request.final_profile().image.tag)?;
     if brokers.iter().all(|broker| broker.series == last) {
         return None;
     }
-    let Some(compatibility) = change.compatibility else {
+    let Some(compatibility) = compatibility else {
         let reason = "not all brokers reported their queues, policies and clients";
-        return Some(unresponsive(change, brokers, reason));
+        return Some(unresponsive(request, brokers, reason));
     };
-    mirrored_queues(change, brokers, compatibility)
-        .or_else(|| transient_queues(change, brokers, compatibility))
+    mirrored_queues(request, brokers, compatibility)
+        .or_else(|| transient_queues(request, brokers, compatibility))
 }
 
-fn removed_setting(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
-    let profile = change.final_profile();
+fn removed_setting(request: &ChangeRequest<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+    let profile = request.final_profile();
     let to = Series::parse(&profile.image.tag)?;
     let lines = profile.broker_settings().lines;
     let (key, series) =
         lines.iter().find_map(|(key, value)| Some((key, habits::removal_of(key, value, to)?)))?;
 
     let reason = format!("RabbitMQ {series} won't start with the setting `{key}`");
-    Some(refuse(change, brokers, reason).hint("remove it from the profile"))
+    Some(refuse(request, brokers, reason).hint("remove it from the profile"))
 }
 
 /// Refuses to leave a series from a patch release that is too old, whether a broker is running it
 /// or `--via` specifies it.
-fn early_patch(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+fn early_patch(request: &ChangeRequest<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
     let (series, patch) = versions::MINIMUM_PATCH;
-    let leaves_series = Series::parse(&change.final_profile().image.tag)? > series;
+    let leaves_series = Series::parse(&request.final_profile().image.tag)? > series;
     // An upgrade in progress must be able to finish.
     let has_begun = brokers.iter().any(|broker| broker.series > series);
     if !leaves_series || has_begun {
@@ -276,19 +289,19 @@ fn early_patch(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Fai
     }
 
     let running = brokers.iter().map(|broker| broker.version);
-    let planned = [change.release].into_iter().chain(change.later);
+    let planned = [request.release].into_iter().chain(request.later);
     let early = running
         .chain(planned.map(|release| release.profile.image.tag.as_str()))
         .find(|version| versions::is_below_minimum_patch(version))?;
 
     let reason = format!("upgrading past {series} requires {series}.{patch} or later, not {early}");
     let last_patch = versions::default_version(series)?;
-    let upgrade = mqctl!["upgrade", change.release.profile.name, "--to", last_patch];
-    Some(refuse(change, brokers, reason).hint(upgrade.comment("run this first")))
+    let upgrade = mqctl!["upgrade", request.release.profile.name, "--to", last_patch];
+    Some(refuse(request, brokers, reason).hint(upgrade.comment("run this first")))
 }
 
 fn mirrored_queues(
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     brokers: &[Broker<'_>],
     compatibility: &Compatibility,
 ) -> Option<Failure> {
@@ -308,7 +321,7 @@ fn mirrored_queues(
     let stop_mirroring =
         compatibility.stop_mirroring.clone().unwrap_or_else(|| breaking_change.advice.into());
 
-    let profile = change.final_profile();
+    let profile = request.final_profile();
     let is_official = profile.chart.shortcuts().is_some_and(|table| table.runs_official_image);
     let tag = if is_official { &profile.image.tag } else { Image::TAG };
     let convert = mqctl!["migrate", profile.name, "--chart", profile.embedded.reference()].args([
@@ -319,16 +332,16 @@ fn mirrored_queues(
     ]);
     let keep_replicas = text!["to keep them replicated, move them to a second release: ", convert];
 
-    Some(refuse(change, brokers, reason).hint(stop_mirroring).hint(keep_replicas))
+    Some(refuse(request, brokers, reason).hint(stop_mirroring).hint(keep_replicas))
 }
 
 /// Source: RabbitMQ, deprecated feature `transient_nonexcl_queues`.
 fn transient_queues(
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     brokers: &[Broker<'_>],
     compatibility: &Compatibility,
 ) -> Option<Failure> {
-    let profile = &change.release.profile;
+    let profile = &request.release.profile;
     let queues = &compatibility.change(Habit::TransientQueue)?.queues;
 
     let queues: Vec<String> = queues.iter().map(ToString::to_string).collect();
@@ -346,15 +359,15 @@ fn transient_queues(
     } else {
         Text::setting(PERMIT_TRANSIENT).comment("in rabbitmq.conf, through `values` in the profile")
     };
-    Some(refuse(change, brokers, reason).hint(hint))
+    Some(refuse(request, brokers, reason).hint(hint))
 }
 
 fn unsupported(
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     brokers: &[Broker<'_>],
     error: &UpgradeError,
 ) -> Failure {
-    let profile = &change.release.profile;
+    let profile = &request.release.profile;
     let is_impossible = match error {
         UpgradeError::Downgrade | UpgradeError::ExperimentalKhepri => true,
         UpgradeError::NotInOneStep(path) => path.is_empty(),
@@ -363,39 +376,39 @@ fn unsupported(
 
     // If enabling flags was already allowed, the brokers must be on different series, and have to
     // finish that version step first.
-    let hint = if is_impossible || change.opt_ins.feature_flags {
-        let line = profile.line_for_tag(tag_of_newest(change, brokers));
+    let hint = if is_impossible || request.opt_ins.feature_flags {
+        let line = profile.line_for_tag(tag_of_newest(request, brokers));
         Text::setting(line).comment("in the profile")
     } else {
         mqctl!["upgrade", profile.name, "--enable-feature-flags"]
             .comment("plans all necessary steps")
     };
-    refuse(change, brokers, error).hint(hint)
+    refuse(request, brokers, error).hint(hint)
 }
 
 /// Refuses the upgrade because a check didn't get a response from every broker.
-fn unresponsive(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: &str) -> Failure {
-    refuse(change, brokers, reason)
-        .hint(mqctl!["status", change.release.profile.name])
+fn unresponsive(request: &ChangeRequest<'_>, brokers: &[Broker<'_>], reason: &str) -> Failure {
+    refuse(request, brokers, reason)
+        .hint(mqctl!["status", request.release.profile.name])
         .code(ErrorCode::NotWhole)
 }
 
-fn refuse(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: impl Display) -> Failure {
-    let field = version_field(change);
-    let versions = describe_versions(change, brokers);
+fn refuse(request: &ChangeRequest<'_>, brokers: &[Broker<'_>], reason: impl Display) -> Failure {
+    let field = version_field(request);
+    let versions = describe_versions(request, brokers);
     refusal(ErrorCode::VersionStep, &format!("`{field}`: cannot go {versions}: {reason}"))
 }
 
 /// The profile field that sets the version.
-fn version_field(change: &ReleaseChange<'_>) -> &'static str {
-    if change.release.profile.has_version { "version" } else { "image.tag" }
+fn version_field(request: &ChangeRequest<'_>) -> &'static str {
+    if request.release.profile.has_version { "version" } else { "image.tag" }
 }
 
 /// `from 4.0.5-management to 4.2.1-management`. If any broker is running a series other than the
 /// recorded one, lists each broker's version instead.
-fn describe_versions(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> String {
-    let desired = &change.final_profile().image.tag;
-    let existing = change.state.volume_image().unwrap_or_default();
+fn describe_versions(request: &ChangeRequest<'_>, brokers: &[Broker<'_>]) -> String {
+    let desired = &request.final_profile().image.tag;
+    let existing = request.state.volume_image().unwrap_or_default();
     if brokers.iter().all(|broker| Some(broker.series) == Series::parse(existing)) {
         return format!("from {existing} to {desired}");
     }
@@ -408,8 +421,8 @@ fn describe_versions(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Stri
 }
 
 /// The tag that the newest broker was most likely started with, or its plain version.
-fn tag_of_newest<'a>(change: &'a ReleaseChange<'_>, brokers: &'a [Broker<'_>]) -> &'a str {
-    let state = change.state;
+fn tag_of_newest<'a>(request: &'a ChangeRequest<'_>, brokers: &'a [Broker<'_>]) -> &'a str {
+    let state = request.state;
     let Some(newest) = brokers.iter().max_by_key(|broker| broker.series) else {
         return state.volume_image().unwrap_or_default();
     };

@@ -2,7 +2,8 @@
 
 use anyhow::{Result, anyhow, bail};
 
-use super::release_change::{NextRevision, ReleaseChange};
+use super::release_change::ReleaseChange;
+use super::request::ChangeRequest;
 use super::steps::replaced_secrets;
 use super::{profile_changes, rollout};
 use crate::engine::execution::Execution;
@@ -32,7 +33,7 @@ pub(super) struct WayBack {
 impl WayBack {
     /// `None` unless the change stops a running broker, or follows one that did.
     pub(super) fn of(change: &ReleaseChange<'_>, runs_helm: bool) -> Option<Self> {
-        let ReleaseChange { release, state, .. } = *change;
+        let ChangeRequest { release, state, .. } = *change.request;
         state.release.get()?;
 
         let (destination, recorded_profile) = if !runs_helm {
@@ -54,7 +55,7 @@ impl WayBack {
             return None;
         };
 
-        let rendered = change.next.map_or(&[][..], NextRevision::objects);
+        let rendered = change.next.objects();
         let approval = Approval::of(rendered, &release.target);
         Some(Self {
             release: release.clone(),

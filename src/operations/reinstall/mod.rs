@@ -11,7 +11,7 @@ use crate::live::observe::require_permissions;
 use crate::live::state::{ClusterState, helm_records};
 use crate::operations::deploy::phases::DeployPlan;
 use crate::operations::deploy::prepare::{self, PlannedChange};
-use crate::operations::deploy::release_change::{DeployCommand, Mode, OptIns};
+use crate::operations::deploy::request::{DeployCommand, Mode, OptIns};
 use crate::operations::lifecycle::delete;
 use crate::operations::pending_release;
 use crate::profile::{Profile, Release};

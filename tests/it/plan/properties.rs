@@ -13,11 +13,14 @@ use mqctl::kube::target::Target;
 use mqctl::live::Live;
 use mqctl::live::credentials::{CredentialOrigin, ResolvedCredentials};
 use mqctl::live::state::{BrokerSet, ClusterState, Existence};
+use mqctl::operations::deploy::next_revision::NextRevision;
 use mqctl::operations::deploy::planner::{Additions, install};
-use mqctl::operations::deploy::release_change::{DeployCommand, OptIns, ReleaseChange, Transition};
+use mqctl::operations::deploy::release_change::{ReleaseChange, Transition};
+use mqctl::operations::deploy::request::{ChangeRequest, DeployCommand, OptIns};
 use mqctl::operations::lifecycle::delete;
 use mqctl::profile;
 use mqctl::profile::{Profile, Release};
+use mqctl::rabbitmq::service_level::Intended;
 use mqctl::system::process::{CommandSpec, Program};
 use mqctl::system::secret::{SecretKind, SecretStore};
 use mqctl::system::secrets_file;
@@ -174,7 +177,7 @@ fn planned(
 ) -> Result<Plan, String> {
     let chart = mqctl::helm::ChartSource { reference: "/chart".into(), version: None };
     let release = &Release::new(profile.clone(), target());
-    let given = ReleaseChange {
+    let request = &ChangeRequest {
         release,
         state: &Live::new(release, state),
         now: jiff::Timestamp::UNIX_EPOCH,
@@ -182,16 +185,19 @@ fn planned(
         chart,
         timeout: LIMIT,
         address_timeout: LIMIT,
-        compatibility: None,
-        intended: None,
-        next: None,
-        transition: Transition::default(),
-        import: None,
-        forecast: &[],
-        drift: &[],
         operation: DeployCommand::Install,
         later: &[],
         opt_ins: OptIns::default(),
+    };
+    let given = ReleaseChange {
+        request,
+        next: &NextRevision::default(),
+        transition: Transition::default(),
+        compatibility: None,
+        intended: &Intended::default(),
+        import: None,
+        forecast: &[],
+        drift: &[],
     };
     install(&given, Additions::default())
         .map(|planned| planned.to_plan())

@@ -18,6 +18,7 @@ use crate::operations::definitions::prune::Pruning;
 use crate::operations::definitions::tasks::{CompareDefinitions, VerifyDefinitions};
 use crate::operations::definitions::{backup, import, profile_file};
 use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::deploy::request::ChangeRequest;
 use crate::profile::Profile;
 use crate::text::mqctl;
 
@@ -37,26 +38,26 @@ impl PendingDefinitions {
     /// # Errors
     /// The file is invalid, or `--prune` isn't possible. Without `--prune`, unresponsive brokers
     /// only postpone the comparison, because the upgrade may repair them.
-    pub(crate) fn fetch(context: &Context, change: &ReleaseChange<'_>) -> Result<Self> {
-        let profile = change.final_profile();
-        let target = &change.release.target;
-        let prunes = change.opt_ins.prune;
+    pub(crate) fn fetch(context: &Context, request: &ChangeRequest<'_>) -> Result<Self> {
+        let profile = request.final_profile();
+        let target = &request.release.target;
+        let prunes = request.opt_ins.prune;
         if profile.definitions.is_none() && !prunes {
             return Ok(Self::default());
         }
 
         let checked = DefinitionsFile::new(profile_file(profile)?, profile).examine(profile)?;
-        if change.state.secret_annotations.booted.is_none() {
-            return Self::first_import(context, change, checked);
+        if request.state.secret_annotations.booted.is_none() {
+            return Self::first_import(context, request, checked);
         }
         if prunes {
             if let Some(failure) = checked.failure() {
                 return Err(failure.into());
             }
-            require_ready_pod(profile, change.state)?;
+            require_ready_pod(profile, request.state)?;
         }
 
-        let export = match change.state.ready().next() {
+        let export = match request.state.ready().next() {
             Some(pod) => backup::fetch(context, target, pod).map(|exported| (pod, exported)),
             None => Err(anyhow!("no broker is ready")),
         };
@@ -88,11 +89,11 @@ impl PendingDefinitions {
     /// over the release or the volumes come from an earlier installation.
     fn first_import(
         context: &Context,
-        change: &ReleaseChange<'_>,
+        request: &ChangeRequest<'_>,
         checked: CheckedDefinitions,
     ) -> Result<Self> {
-        let state = change.state;
-        let target = &change.release.target;
+        let state = request.state;
+        let target = &request.release.target;
         let exported = state.ready().next().map(|pod| (pod, backup::fetch(context, target, pod)));
         context.stop_if_interrupted()?;
 

@@ -8,15 +8,16 @@ use crate::error::code::ErrorCode;
 use crate::live::refusals::refusal;
 use crate::operations::brokers::shutdown::{self, Shutdown};
 use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::deploy::request::ChangeRequest;
 use crate::text::Text;
 
 /// The environment variable that the built-in chart sets on its start gate when `tls.betweenNodes`
 /// is on.
 const PEER_NAME: &str = "MQCTL_TLS_PEER_NAME";
 
-pub(crate) fn needs_shutdown(change: &ReleaseChange<'_>) -> bool {
-    let profile = &change.release.profile;
-    let Some(pod) = change.state.pod_spec() else { return false };
+pub(crate) fn needs_shutdown(request: &ChangeRequest<'_>) -> bool {
+    let profile = &request.release.profile;
+    let Some(pod) = request.state.pod_spec() else { return false };
     if profile.replicas <= 1 {
         return false;
     }
@@ -32,10 +33,10 @@ pub(crate) fn needs_shutdown(change: &ReleaseChange<'_>) -> bool {
 }
 
 /// Whether the shutdown can proceed even though brokers are missing.
-pub(crate) fn tolerates_missing_brokers(change: &ReleaseChange<'_>) -> bool {
-    let was_interrupted = change.state.pods.iter().any(|pod| pod.full_stop_announced);
-    let serves_clients = change.state.ready().next().is_some();
-    change.transition.is_full_stop && (was_interrupted || !serves_clients)
+pub(crate) fn tolerates_missing_brokers(request: &ChangeRequest<'_>) -> bool {
+    let was_interrupted = request.state.pods.iter().any(|pod| pod.full_stop_announced);
+    let serves_clients = request.state.ready().next().is_some();
+    needs_shutdown(request) && (was_interrupted || !serves_clients)
 }
 
 /// Refuses to combine the shutdown with a change that needs running brokers.

@@ -11,13 +11,14 @@ use crate::kube::recovery::publish_not_ready_addresses;
 use crate::live::ownership::add_helm_metadata;
 use crate::live::preview::render::starts_in_parallel;
 use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::deploy::request::ChangeRequest;
 use crate::profile::Release;
 use crate::system::process::StdinPart;
 
 /// Makes the headless Service publish unready pods. This has to come before Helm, because a patch
 /// afterward would race with the brokers. Helm adopts the Service and leaves the field alone.
 pub(crate) fn publish(change: &ReleaseChange<'_>) -> Option<Op> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let Release { profile, target, names } = release;
     let stays_ordered = state.stateful_set.is_some() && !starts_in_parallel(profile, state);
     if !profile.hides_unready_pods() || stays_ordered {

@@ -16,7 +16,9 @@ use crate::live::preview::UpgradePreview;
 use crate::live::refusals::refusal;
 use crate::live::state::VolumeClaim;
 use crate::operations::brokers::statefulset;
+use crate::operations::deploy::next_revision::NextRevision;
 use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::deploy::request::ChangeRequest;
 use crate::operations::pending_release::was_recreating;
 use crate::profile::Release;
 use crate::system::process::{CommandOutput, CommandSpec};
@@ -81,9 +83,9 @@ fn immutable_changes(changes: &ManifestDiff) -> impl Iterator<Item = &FieldChang
 
 /// Whether this plan recreates the StatefulSet: an immutable field changes, and the user has
 /// allowed it.
-pub(crate) fn recreates(change: &ReleaseChange<'_>) -> bool {
-    change.preview().is_some_and(|preview| {
-        is_needed(preview) && (change.opt_ins.recreate || is_only_storage(&preview.changes))
+pub(crate) fn recreates(request: &ChangeRequest<'_>, next: &NextRevision) -> bool {
+    next.preview.as_ref().is_some_and(|preview| {
+        is_needed(preview) && (request.opt_ins.recreate || is_only_storage(&preview.changes))
     })
 }
 
@@ -188,23 +190,23 @@ fn enlarge_claims(change: &ReleaseChange<'_>) -> Option<Step> {
 /// The command that asks the API server whether the volumes may grow. Only the API server can check
 /// the StorageClass and the quota.
 pub(crate) fn dry_run_resize(
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     changes: &ManifestDiff,
 ) -> Option<CommandSpec> {
     ImmutableField::Size.find_in(changes)?;
-    let claims = too_small_claims(change);
+    let claims = too_small_claims(request);
     if claims.is_empty() {
         return None;
     }
 
     let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
-    let size = change.release.profile.storage.size.as_str();
-    Some(kubectl::resize_claims(&change.release.target, &names, size, true).command().clone())
+    let size = request.release.profile.storage.size.as_str();
+    Some(kubectl::resize_claims(&request.release.target, &names, size, true).command().clone())
 }
 
-fn too_small_claims<'a>(change: &ReleaseChange<'a>) -> Vec<&'a VolumeClaim> {
-    let desired = change.release.profile.storage.size.bytes();
-    let claims = change.state.claims.iter();
+fn too_small_claims<'a>(request: &ChangeRequest<'a>) -> Vec<&'a VolumeClaim> {
+    let desired = request.release.profile.storage.size.bytes();
+    let claims = request.state.claims.iter();
     claims.filter(|claim| claim.requested_bytes().is_some_and(|live| live < desired)).collect()
 }
 
@@ -225,7 +227,7 @@ pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
 
 /// Kubernetes can't add a volume to a pod, and a new pod would start empty.
 fn first_volumes(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let DataInPods { code, reason, .. } = DataInPods::by_template(state, release)?;
     let field = ImmutableField::Identity.find_in(changes)?;
     let adds_claim = field.path.starts_with("spec.volumeClaimTemplates") && field.from.is_none();
@@ -272,7 +274,7 @@ fn other_volumes(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<F
 }
 
 fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let reason = change.next?.cannot_grow.as_ref()?;
+    let reason = change.next.cannot_grow.as_ref()?;
 
     if reason.contains("must support resize") {
         let claim = *too_small_claims(change).first()?;

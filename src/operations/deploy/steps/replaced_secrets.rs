@@ -11,20 +11,21 @@ use crate::kube::tools::Tools;
 use crate::live::credentials::chart_secrets;
 use crate::live::preview::UpgradePreview;
 use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::deploy::request::ChangeRequest;
 use crate::text::Text;
 
 /// The existing Secrets that Helm may delete when it deploys this change.
 pub(crate) fn fetch(
     tools: &Tools,
-    change: &ReleaseChange<'_>,
+    request: &ChangeRequest<'_>,
     preview: Option<&UpgradePreview>,
 ) -> Result<Vec<String>> {
-    let target = &change.release.target;
+    let target = &request.release.target;
     if let Some(preview) = preview {
         let existing = chart_secrets::fetch(tools, target, &removed(&preview.changes.objects))?;
         return Ok(chart_secrets::names(&existing));
     }
-    if !change.state.release.get().is_some_and(HelmRelease::pending) {
+    if !request.state.release.get().is_some_and(HelmRelease::pending) {
         return Ok(Vec::new());
     }
 
@@ -40,10 +41,6 @@ fn removed(changes: &[ObjectChange]) -> Vec<String> {
         .filter(|change| change.what == ChangeKind::Removed && change.kind == "Secret")
         .map(|change| change.name.clone())
         .collect()
-}
-
-pub(crate) fn to_keep<'a>(change: &ReleaseChange<'a>) -> &'a [String] {
-    change.next.map_or(&[], |next| &next.secrets_to_keep)
 }
 
 /// The Secrets that this revision is known to drop. Those that left earlier don't count.

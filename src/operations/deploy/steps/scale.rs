@@ -16,6 +16,7 @@ use crate::live::state::BrokerPod;
 use crate::operations::brokers::shutdown;
 use crate::operations::definitions::backup;
 use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::deploy::request::ChangeRequest;
 use crate::profile::Release;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::membership::{self, Placement};
@@ -43,10 +44,10 @@ pub(crate) struct ScaleInput<'a> {
 
 /// The StatefulSet's replica count, if the change needs a `ScaleInput`. A stopped cluster has no
 /// queues to read.
-pub(crate) fn live_replicas(change: &ReleaseChange<'_>) -> Option<u32> {
-    let live = change.state.stateful_set.as_ref()?.replicas;
-    let is_scaling = change.changes_replicas() || change.opt_ins.scale;
-    (is_scaling && live > 0 && !change.opt_ins.without_chart).then_some(live)
+pub(crate) fn live_replicas(request: &ChangeRequest<'_>) -> Option<u32> {
+    let live = request.state.stateful_set.as_ref()?.replicas;
+    let is_scaling = request.changes_replicas() || request.opt_ins.scale;
+    (is_scaling && live > 0 && !request.opt_ins.without_chart).then_some(live)
 }
 
 /// Refuses a change that the cluster isn't ready for.
@@ -54,8 +55,8 @@ pub(crate) fn live_replicas(change: &ReleaseChange<'_>) -> Option<u32> {
 /// # Errors
 /// The version is changing too, a broker that has to leave is unreachable, or the queues are
 /// unknown or down during a scale-down.
-pub(crate) fn check(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Result<(), Failure> {
-    require_only_scaling(change, input)?;
+pub(crate) fn check(request: &ChangeRequest<'_>, input: &ScaleInput<'_>) -> Result<(), Failure> {
+    require_only_scaling(request, input)?;
     if let Some(failure) = input.unreachable_member() {
         return Err(failure);
     }
@@ -66,8 +67,11 @@ pub(crate) fn check(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Resul
 }
 
 /// Refuses to combine scaling with a change that needs all brokers, or that stops all of them.
-fn require_only_scaling(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Result<(), Failure> {
-    let Release { profile, names, .. } = change.release;
+fn require_only_scaling(
+    request: &ChangeRequest<'_>,
+    input: &ScaleInput<'_>,
+) -> Result<(), Failure> {
+    let Release { profile, names, .. } = request.release;
 
     // An interrupted shutdown also leaves fewer replicas. But those brokers are already members,
     // and the change has to continue.
@@ -75,16 +79,16 @@ fn require_only_scaling(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> R
         input.queues.as_ref().is_ok_and(|cluster| cluster.brokers.len() < names.pods.len());
     let adds_brokers = input.live < profile.replicas
         && has_fewer_members
-        && !distribution::tolerates_missing_brokers(change);
+        && !distribution::tolerates_missing_brokers(request);
     let changes_all_brokers =
-        change.state.is_other_series(&profile.image.tag) || change.transition.is_full_stop;
+        request.state.is_other_series(&profile.image.tag) || distribution::needs_shutdown(request);
     if !changes_all_brokers || !(adds_brokers || input.removes_brokers()) {
         return Ok(());
     }
 
     let message = "cannot change the number of brokers together with the RabbitMQ version or TLS \
          between brokers";
-    let hint = if change.opt_ins.scale {
+    let hint = if request.opt_ins.scale {
         mqctl!["upgrade", profile.name].comment("with the current `replicas`; then try again")
     } else {
         Text::setting(format!("replicas: {}", input.live))

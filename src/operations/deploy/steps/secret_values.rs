@@ -12,7 +12,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::live::credentials::ResolvedCredentials;
 use crate::live::state::ClusterState;
-use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::deploy::request::ChangeRequest;
 use crate::profile::Release;
 use crate::profile::helm::templates;
 use crate::system::process::StdinPart;
@@ -22,18 +22,18 @@ use crate::text::mqctl;
 use crate::text::plurals;
 
 /// Refuses a change if a secret value is neither in the secrets file nor in the cluster.
-pub(crate) fn require_all(change: &ReleaseChange<'_>) -> Result<(), Failure> {
-    let credentials = change.credentials;
-    let mut missing = change.release.profile.secret_value_names();
+pub(crate) fn require_all(request: &ChangeRequest<'_>) -> Result<(), Failure> {
+    let credentials = request.credentials;
+    let mut missing = request.release.profile.secret_value_names();
     missing.retain(|name| credentials.secrets.values.reveal(name).is_none());
     if missing.is_empty() {
-        return require_credentials_for_templates(change);
+        return require_credentials_for_templates(request);
     }
 
     let message = format!(
         "the profile refers to secret values that are neither in {} nor in Secret `{}`: {}",
         credentials.file_name(),
-        change.release.names.secret_values,
+        request.release.names.secret_values,
         Vec::from_iter(missing).join(", ")
     );
     let hint = format!("add them under `values:` in {} (chmod 600)", credentials.file.display());
@@ -42,13 +42,13 @@ pub(crate) fn require_all(change: &ReleaseChange<'_>) -> Result<(), Failure> {
 
 /// Templates in the profile get their credentials automatically, but one inside a secret value isn't
 /// known when the profile is loaded.
-fn require_credentials_for_templates(change: &ReleaseChange<'_>) -> Result<(), Failure> {
-    let profile = &change.release.profile;
+fn require_credentials_for_templates(request: &ChangeRequest<'_>) -> Result<(), Failure> {
+    let profile = &request.release.profile;
     let mut unset = profile.chart.credential_values();
     unset.retain(|(path, _)| chart::find_in(&profile.values, path).is_none());
 
     for name in profile.secret_value_names() {
-        let text = change.credentials.secrets.values.reveal(&name).unwrap_or_default();
+        let text = request.credentials.secrets.values.reveal(&name).unwrap_or_default();
         let Some((path, kind)) = unset.iter().find(|(path, _)| templates::reads_value(text, path))
         else {
             continue;

@@ -22,7 +22,7 @@ pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step>
     let step = if is_final { backup_step } else { precautionary_step };
 
     let pod = change.state.ready().next()?;
-    Some(step(&change.release.target, pod, change.next?.backup.clone()))
+    Some(step(&change.release.target, pod, change.next.backup.clone()?))
 }
 
 /// Makes Helm the manager of fields that others have changed. Otherwise Helm 4 reports a conflict

@@ -17,6 +17,7 @@ use crate::kube::target::Target;
 use crate::live::credentials::users::UserState;
 use crate::operations::credentials::user_passwords;
 use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::deploy::request::ChangeRequest;
 use crate::profile::Profile;
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::broker::Call;
@@ -29,7 +30,7 @@ use crate::text::plurals::count;
 
 /// The steps that store the generated passwords, and then write the users.
 pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
-    let ReleaseChange { release, state, .. } = *change;
+    let ChangeRequest { release, state, .. } = *change.request;
     let Some(UserState { passwords: Some(passwords), generated, report }) = &state.users else {
         return Ok(Vec::new());
     };
@@ -141,7 +142,8 @@ pub(crate) fn warning(change: &ReleaseChange<'_>) -> Option<Text> {
     let warning = match &change.state.users {
         None if change.statuses().next().is_some() => return None,
         None => {
-            let reason = change.answers().find_map(|(_, answer)| answer.as_ref().err())?;
+            let reason =
+                change.next.answers.iter().find_map(|(_, answer)| answer.as_ref().err())?;
             format!("no broker responded, so the plan may be missing user changes: {reason}")
         }
         Some(UserState { report: Err(reason), passwords: None, .. }) => {

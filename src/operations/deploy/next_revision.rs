@@ -1,0 +1,43 @@
+//! What Helm and the brokers say about a change to an existing release.
+
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use crate::live::preview::UpgradePreview;
+use crate::live::state::ClusterState;
+use crate::rabbitmq::BrokerStatus;
+
+/// The next revision, and what the brokers currently report. Empty for a new release.
+#[derive(Debug, Default)]
+pub struct NextRevision {
+    /// `None` if nothing would change, or if Helm cannot compare the revisions, as after an
+    /// interrupted upgrade.
+    pub preview: Option<UpgradePreview>,
+    /// The profile's objects, if an unfinished rollout has no preview.
+    pub rendered_offline: Vec<Value>,
+    /// Each running broker's pod name, with its response or the reason it didn't respond.
+    pub answers: Vec<(String, Result<BrokerStatus, String>)>,
+    /// Why the API server won't let the volumes grow.
+    pub cannot_grow: Option<String>,
+    /// The chart's Secrets that Helm might otherwise delete.
+    pub secrets_to_keep: Vec<String>,
+    /// The file that the definitions are saved to.
+    pub backup: Option<PathBuf>,
+}
+
+impl NextRevision {
+    pub(super) fn objects(&self) -> &[Value] {
+        self.preview.as_ref().map_or(&self.rendered_offline, |preview| &preview.rendered)
+    }
+
+    /// The status of each broker that responded.
+    pub(super) fn statuses(&self) -> impl Iterator<Item = &BrokerStatus> {
+        self.answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())
+    }
+
+    /// Whether the existing data is in Khepri, if that's known.
+    pub(super) fn uses_khepri(&self, state: &ClusterState) -> Option<bool> {
+        self.statuses().find_map(|status| status.khepri).or(state.uses_khepri())
+    }
+}
