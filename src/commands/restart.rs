@@ -5,7 +5,6 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::live::observe::require_permissions_for;
 use crate::live::{credentials, discovery};
 use crate::operations::lifecycle::{self, restart};
 
@@ -37,8 +36,7 @@ pub(crate) fn run(args: &RestartArgs, context: &Context) -> Result<ExitCode> {
     let mut live = lifecycle::observe(context, &release)?;
 
     let plan = restart::restart(&live, context.timeout_or(release.profile.timeouts.boot))?;
-    require_permissions_for(plan.ops(), &live, &release.target)?;
 
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut live)?;
-    context.run_plan_with_secrets(&plan, &mut credentials.secrets)
+    context.run_plan(plan.with_secrets(&mut credentials.secrets))
 }

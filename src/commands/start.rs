@@ -5,10 +5,8 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::live::observe::require_permissions_for;
 use crate::live::{credentials, discovery};
 use crate::operations::lifecycle::{self, stop};
-use crate::profile::Release;
 
 /// Start a stopped cluster
 ///
@@ -29,15 +27,14 @@ pub struct StartArgs {
 
 pub(crate) fn run(args: &StartArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
-    let Release { profile, target, .. } = &release;
+    let profile = &release.profile;
     context.require_tools_for(&release.target)?;
     let local = credentials::local(context, profile)?;
     let mut live = lifecycle::observe(context, &release)?;
 
     let timeout = context.timeout_or(profile.timeouts.boot);
     let plan = stop::start(&live, timeout)?;
-    require_permissions_for(plan.ops(), &live, target)?;
 
     let mut credentials = credentials::check_against_cluster(local, profile, &mut live)?;
-    context.run_plan_with_secrets(&plan, &mut credentials.secrets)
+    context.run_plan(plan.with_secrets(&mut credentials.secrets))
 }

@@ -5,6 +5,8 @@ use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Result;
+
 use crate::chart::ResourceNames;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::finding::Finding;
@@ -15,6 +17,7 @@ use crate::kube::op::Op;
 use crate::kube::owner::Owners;
 use crate::kube::target::Target;
 use crate::live::journal::DeployOptions;
+use crate::live::observe::require_permissions_for;
 use crate::live::state::{ClusterState, PodState, ProfileMismatch};
 use crate::profile::Release;
 use crate::text::Text;
@@ -30,6 +33,7 @@ pub(crate) use guard::Guard;
 pub use lease::{AdditionalLease, LeaseRequest};
 pub use local::LocalChange;
 pub use notes::PlanNotes;
+pub(crate) use plan_run::PlanRun;
 pub(crate) use step::{Action, StepId, Task};
 pub use step::{Condition, Impact, Step};
 pub(crate) use verb::Verb;
@@ -61,6 +65,7 @@ pub(crate) mod operator;
 pub(crate) mod outdated;
 mod ownership;
 pub(crate) mod page;
+mod plan_run;
 pub(crate) mod regression;
 pub(crate) mod report;
 pub(crate) mod roll_call;
@@ -89,6 +94,8 @@ pub struct Plan {
     pub(crate) controllers: Controllers,
     /// The known owners of the objects that the steps may overwrite or delete.
     pub(crate) owners: Owners,
+    /// The permissions that the user is known to lack. The plan is refused if a step needs one.
+    pub(crate) denied: Vec<String>,
     /// Explanations, drift and lint warnings, which are printed below the steps.
     pub notes: PlanNotes,
     /// Lint warnings for the release as it is now. Every plan gets them, whichever command made it.
@@ -166,6 +173,7 @@ impl Plan {
             sync_warning: None,
             controllers,
             owners: state.owners.clone(),
+            denied: state.denied.clone(),
             warnings: Vec::new(),
             notes: PlanNotes::default(),
             live_risks: lint::of_live(release, state),
@@ -238,6 +246,16 @@ impl Plan {
             request.abandons = true;
         }
         self
+    }
+
+    /// Runs the plan even if some of its calls may be denied. A plan that brings brokers back should
+    /// get as far as it can.
+    pub(crate) fn without_permission_check(self) -> Self {
+        Self { denied: Vec::new(), ..self }
+    }
+
+    pub(crate) fn require_permissions(&self) -> Result<()> {
+        require_permissions_for(self.ops(), &self.denied, &self.target)
     }
 
     /// The highest impact of all steps, or `ReadOnly` if there are no steps.

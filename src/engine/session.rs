@@ -1,4 +1,7 @@
 //! Shows a plan, asks for consent and executes the plan.
+//!
+//! Nearly every command uses `run_plan`, which returns its exit code. `run_reading_plan` returns
+//! evidence instead, and `confirm_plan` leaves the execution to the caller.
 
 use std::cell::LazyCell;
 
@@ -14,8 +17,8 @@ use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, TaskOutput, ready_line, recovered_line};
 use super::roll_call::RollCall;
 use super::{
-    Impact, Plan, StepId, chart_review, dead_letters, fallback, guard, kept_secrets, outdated,
-    ownership, run,
+    Impact, Plan, PlanRun, StepId, chart_review, dead_letters, fallback, guard, kept_secrets,
+    outdated, ownership, run,
 };
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -29,86 +32,15 @@ use crate::ui::progress::Progress;
 use crate::ui::prompt::Interactivity;
 
 impl Context {
-    /// Executes a plan: prints it, asks for confirmation, runs the steps and prints the report.
-    /// With `--dry-run` or without steps, only prints the plan. Commands call this instead of
-    /// handling `--dry-run`, confirmation and output themselves.
-    pub(crate) fn run_plan(&self, plan: &Plan) -> Result<ExitCode> {
-        self.run_plan_with_secrets(plan, &mut SecretStore::default())
-    }
+    /// Checks a plan, prints it, asks for confirmation, runs the steps and prints the report. With
+    /// `--dry-run` or without steps, only prints the plan. Takes a `&Plan`, or a [`PlanRun`] for a
+    /// plan that needs more.
+    pub(crate) fn run_plan<'a>(&self, run: impl Into<PlanRun<'a>>) -> Result<ExitCode> {
+        let PlanRun { plan, secrets, plan_again, is_main } = run.into();
+        let mut no_secrets = SecretStore::default();
+        let secrets = secrets.unwrap_or(&mut no_secrets);
 
-    /// Like `run_plan`, for a plan whose steps use secrets or generate them.
-    pub(crate) fn run_plan_with_secrets(
-        &self,
-        plan: &Plan,
-        secrets: &mut SecretStore,
-    ) -> Result<ExitCode> {
-        self.run_renewable_plan(plan, secrets, None)
-    }
-
-    /// Like `run_plan`, for a plan that depends on queues, clients or files, which no Lease
-    /// protects. `plan_again` runs after a prompt, and its plan must have the same effects that the
-    /// user agreed to.
-    pub(crate) fn run_renewable_plan(
-        &self,
-        plan: &Plan,
-        secrets: &mut SecretStore,
-        plan_again: Option<&dyn Fn() -> Result<Plan>>,
-    ) -> Result<ExitCode> {
-        let plan = &self.check_plan(plan, secrets)?;
-        lease::warn_of_unfinished(self, plan);
-
-        // An interrupted run may have finished everything except its checks. A shutdown leaves
-        // those to the next start.
-        let has_checks_left = !self.operation.as_ref().is_some_and(OperationKind::shuts_down)
-            && !Baselines::left_for(plan, self.operation.as_ref()).is_empty();
-        if plan.steps.is_empty() && has_checks_left && !self.globals.dry_run {
-            if !self.json() {
-                self.print_plan(plan);
-            }
-            let journals = Journals::new(self, plan, self.operation.as_ref(), secrets);
-            let report = self.execute(plan, secrets, journals)?;
-            self.stop_if_interrupted()?;
-            return Ok(self.print_report(&Plan { next_steps: Vec::new(), ..plan.clone() }, report));
-        }
-
-        if self.globals.dry_run || plan.steps.is_empty() {
-            self.print_plan(plan);
-            if !self.globals.dry_run {
-                Journals::new(self, plan, self.operation.as_ref(), secrets)
-                    .end(&ExecutionReport::default(), &|| Ok(()));
-                lease::remove_abandoned(self, plan);
-            }
-            return Ok(ExitCode::Success);
-        }
-
-        self.announce(plan);
-        let consent = require_consent(self, plan)?;
-        if consent == Consent::Prompted
-            && let Some(plan_again) = plan_again
-        {
-            let completed = || self.check_plan(&plan_again()?, secrets);
-            outdated::require_same_effects(self, plan, &completed)?;
-        }
-
-        let journals = Journals::new(self, plan, self.operation.as_ref(), secrets);
-        let report = self.execute(plan, secrets, journals)?;
-        Ok(self.print_report(plan, report))
-    }
-
-    /// Executes a plan for a command whose result is something else, such as the evidence from
-    /// `mqctl recover --evidence-only`. Messages about the plan go to stderr, so that stdout
-    /// contains only that result.
-    pub(crate) fn run_secondary_plan(&self, plan: &Plan) -> Result<ExitCode> {
-        self.run_secondary_plan_with_secrets(plan, &mut SecretStore::default())
-    }
-
-    /// Like `run_secondary_plan`, for a plan whose steps use secrets or generate them.
-    pub(crate) fn run_secondary_plan_with_secrets(
-        &self,
-        plan: &Plan,
-        secrets: &mut SecretStore,
-    ) -> Result<ExitCode> {
-        if self.globals.dry_run || plan.steps.is_empty() {
+        if !is_main && (self.globals.dry_run || plan.steps.is_empty()) {
             for step in &plan.steps {
                 output::print_status(format!("Skipped because of --dry-run: {}", step.title()));
             }
@@ -116,15 +48,61 @@ impl Context {
         }
 
         let plan = &self.check_plan(plan, secrets)?;
-        if plan.impact() > Impact::Additive || plan.other_profile().is_some() {
+        if is_main {
+            lease::warn_of_unfinished(self, plan);
+            if self.globals.dry_run {
+                self.print_plan(plan);
+                return Ok(ExitCode::Success);
+            }
+            if plan.steps.is_empty() {
+                return self.finish_without_steps(plan, secrets);
+            }
+        }
+
+        if is_main || plan.impact() > Impact::Additive || plan.other_profile().is_some() {
             self.announce(plan);
         }
-        require_consent(self, plan)?;
+        if require_consent(self, plan)? == Consent::Prompted
+            && let Some(plan_again) = plan_again
+        {
+            let completed = || self.check_plan(&plan_again()?, secrets);
+            outdated::require_same_effects(self, plan, &completed)?;
+        }
 
-        let journals = Journals::new(self, plan, None, secrets);
+        let operation = if is_main { self.operation.as_ref() } else { None };
+        let journals = Journals::new(self, plan, operation, secrets);
         let report = self.execute(plan, secrets, journals)?;
+
+        if is_main {
+            return Ok(self.print_report(plan, report));
+        }
         report.outputs.iter().filter_map(|task| task.result()).for_each(output::print_status);
         Ok(Self::print_problems(plan, report))
+    }
+
+    /// Says that there's nothing to change, and wraps up after an interrupted run.
+    fn finish_without_steps(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExitCode> {
+        let operation = self.operation.as_ref();
+
+        // That run may have finished everything except its checks. A shutdown leaves those to the
+        // next start.
+        let has_checks_left = !operation.is_some_and(OperationKind::shuts_down)
+            && !Baselines::left_for(plan, operation).is_empty();
+        if !has_checks_left {
+            self.print_plan(plan);
+            Journals::new(self, plan, operation, secrets)
+                .end(&ExecutionReport::default(), &|| Ok(()));
+            lease::remove_abandoned(self, plan);
+            return Ok(ExitCode::Success);
+        }
+
+        if !self.json() {
+            self.print_plan(plan);
+        }
+        let journals = Journals::new(self, plan, operation, secrets);
+        let report = self.execute(plan, secrets, journals)?;
+        self.stop_if_interrupted()?;
+        Ok(self.print_report(&Plan { next_steps: Vec::new(), ..plan.clone() }, report))
     }
 
     /// Executes a plan that cleans up after a failed one, even after Ctrl-C. The consent given for
@@ -179,6 +157,7 @@ impl Context {
     /// Gets consent for a plan that the command executes itself, because its result is another
     /// program's output. With `--dry-run`, prints the plan and returns false.
     pub(crate) fn confirm_plan(&self, plan: &Plan) -> Result<bool> {
+        plan.require_permissions()?;
         if self.globals.dry_run {
             self.print_plan(plan);
             return Ok(false);
@@ -195,8 +174,10 @@ impl Context {
     /// Returns the plan with everything that its steps imply, so that no planner has to think of it.
     ///
     /// # Errors
-    /// A guard refuses the plan.
+    /// The user lacks a permission, or a guard refuses the plan.
     pub(crate) fn check_plan(&self, plan: &Plan, secrets: &SecretStore) -> Result<Plan> {
+        plan.require_permissions()?;
+
         let mut plan = plan.clone();
         kept_secrets::protect_from_uninstall(self, &mut plan)?;
 

@@ -5,14 +5,12 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::context::operation::OperationKind;
-use crate::engine::Plan;
+use crate::engine::{Plan, PlanRun};
 use crate::error::exit_code::ExitCode;
 use crate::helm::HelmRelease;
 use crate::live::journal::Problem;
 use crate::live::observe::permissions::{ABANDON_PERMISSIONS, LEASE_PERMISSIONS, STOP_PERMISSIONS};
-use crate::live::observe::{
-    StateQuery, require_permissions_for, require_permissions_in, require_readable_journal,
-};
+use crate::live::observe::{StateQuery, require_permissions_in, require_readable_journal};
 use crate::live::state::helm_records;
 use crate::live::{self, Live, discovery};
 use crate::operations::{backup, chart_switch, credentials, migration, recovery, restore};
@@ -61,7 +59,7 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
             return context.run_plan(&plan);
         }
 
-        let exit_code = context.run_secondary_plan(&plan)?;
+        let exit_code = context.run_plan(PlanRun::from(&plan).secondary())?;
         if !exit_code.is_done() {
             return Ok(exit_code);
         }
@@ -80,7 +78,7 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
     {
         let mut secrets = live.secret.take().unwrap_or_default();
         let plan = chart_switch::way_back::abandon(context, &live, revision)?;
-        return context.run_plan_with_secrets(&plan, &mut secrets);
+        return context.run_plan(plan.with_secrets(&mut secrets));
     }
 
     // The last phase of a restore is recorded as an installation.
@@ -154,7 +152,6 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     {
         return Ok(exit_code);
     }
-    require_permissions_for(plan.ops(), &live, &release.target)?;
 
     // Only the login test needs the password. The other steps must work even if the profile has the
     // wrong one.
@@ -162,7 +159,7 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     if !live.secret_annotations.exists && planner::restarts_brokers(&live) {
         secrets = live::credentials::local(context, &release.profile)?.secrets;
     }
-    context.run_plan_with_secrets(&plan, &mut secrets)
+    context.run_plan(plan.with_secrets(&mut secrets))
 }
 
 /// A scale-down may have stopped a broker while leaving its pod running. Only the brokers can tell.

@@ -6,6 +6,7 @@ use clap::Args;
 use super::RepositoryArgs;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
+use crate::engine::PlanRun;
 use crate::error::exit_code::ExitCode;
 use crate::live::refusals::require_running_set;
 use crate::live::{credentials, discovery};
@@ -54,7 +55,7 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     }
     if is_interrupted {
         let plan = start_again(context, &live);
-        let exit_code = context.run_secondary_plan(&plan)?;
+        let exit_code = context.run_plan(PlanRun::from(&plan).secondary())?;
         if !exit_code.is_done() {
             return Ok(exit_code);
         }
@@ -72,7 +73,7 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     let request =
         BackupRequest { is_cold: args.cold, keep: args.keep, repository_flag: args.place.flag() };
     let plan = plan(&request, context, &live, &health, repository, &secrets)?;
-    let exit_code = context.run_plan_with_secrets(&plan, &mut secrets)?;
+    let exit_code = context.run_plan(plan.with_secrets(&mut secrets))?;
     if !exit_code.is_done() {
         let has_started = context.clean_up(|| abandon(context, &release));
         if !has_started {

@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::{ArgGroup, Args};
 
 use crate::context::Context;
-use crate::engine::{Danger, Plan, Step, Verb};
+use crate::engine::{Danger, Plan, PlanRun, Step, Verb};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::applications::Applications;
@@ -18,7 +18,6 @@ use crate::profile::Release;
 use crate::rabbitmq::connections;
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{ClientId, Flow, Part, QueueSelection, Traffic, TrafficQuery};
-use crate::system::secret::SecretStore;
 use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl, text};
@@ -70,7 +69,7 @@ pub(super) fn run(args: &CloseArgs, context: &Context) -> Result<ExitCode> {
         let clients = select(args, &release, &applications)?;
         Ok(plan(&release, &state, &applications, &clients))
     };
-    context.run_renewable_plan(&make_plan()?, &mut SecretStore::default(), Some(&make_plan))
+    context.run_plan(PlanRun::from(&make_plan()?).rechecked_by(&make_plan))
 }
 
 fn select<'a>(

@@ -9,7 +9,6 @@ use crate::error::exit_code::ExitCode;
 use crate::live::credentials::broker_check::Candidate;
 use crate::live::credentials::{self, pod_secrets};
 use crate::live::observe::permissions::INSTALL_PERMISSIONS;
-use crate::live::observe::require_permissions_for;
 use crate::live::state::ClusterState;
 use crate::operations::credentials::adopt::AdoptionRequest;
 use crate::operations::credentials::read_to_rotate;
@@ -54,8 +53,7 @@ pub(crate) fn run(args: &AdoptArgs, context: &Context) -> Result<ExitCode> {
     let request =
         AdoptionRequest { release: &release, new_password: args.new_password, written: true };
     let (plan, mut secrets) = request.plan(context, local, &mut state, others)?;
-    require_permissions_for(plan.ops(), &state, &release.target)?;
-    context.run_plan_with_secrets(&plan, &mut secrets)
+    context.run_plan(plan.with_secrets(&mut secrets))
 }
 
 /// Returns the credentials from the chart's own Secret. Only an external chart can have one.

@@ -13,7 +13,7 @@ use crate::context::operation::OperationKind;
 use crate::definitions::{
     CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile,
 };
-use crate::engine::{Plan, lease};
+use crate::engine::{Plan, PlanRun, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
@@ -28,7 +28,6 @@ use crate::operations::definitions::{backup, compare, profile_file, tasks};
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, QueueState};
-use crate::system::secret::SecretStore;
 use crate::text::Text;
 use crate::text::plurals::named;
 use crate::ui::document::Document;
@@ -260,8 +259,7 @@ fn run_import(
     let (plan, if_successful) = prepare()?;
     let plan_again = || Ok(prepare()?.0);
 
-    let outcome =
-        context.run_renewable_plan(&plan, &mut SecretStore::default(), Some(&plan_again))?;
+    let outcome = context.run_plan(PlanRun::from(&plan).rechecked_by(&plan_again))?;
     if outcome == ExitCode::Success && !context.globals.dry_run {
         return Ok(if_successful);
     }

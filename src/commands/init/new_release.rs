@@ -77,7 +77,7 @@ pub(super) fn run(new: NewRelease<'_>, args: &InitArgs, context: &Context) -> Re
             next.check_cluster(&mut plan)?;
         }
     }
-    context.run_plan_with_secrets(&plan, &mut credentials.secrets)
+    context.run_plan(plan.with_secrets(&mut credentials.secrets))
 }
 
 fn require_installable(release: &Release) -> Result<(), Failure> {

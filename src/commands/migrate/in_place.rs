@@ -7,14 +7,14 @@ use anyhow::{Error, Result, ensure};
 use super::translate::in_place::{self, Draft, Source};
 use crate::chart::ChartFamily;
 use crate::context::Context;
-use crate::engine::{Plan, lease};
+use crate::engine::{Plan, PlanRun, lease};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::live::journal::{ChartSwitch, Outcome};
+use crate::live::observe::StateQuery;
 use crate::live::observe::permissions::{STOP_PERMISSIONS, install_permissions};
-use crate::live::observe::{StateQuery, require_permissions_for};
 use crate::live::preview::render::render_next;
 use crate::live::refusals::refusal;
 use crate::live::{Live, credentials};
@@ -61,7 +61,7 @@ pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
     if !is_edited && !context.globals.dry_run {
         let write = vec![switch_draft::write(&release.profile, &text)];
         let plan = Plan { lease: None, ..Plan::new("migrate", release, &live, write) };
-        let exit_code = context.run_secondary_plan(&plan)?;
+        let exit_code = context.run_plan(PlanRun::from(&plan).secondary())?;
         if !exit_code.is_done() {
             return Ok(exit_code);
         }
@@ -100,7 +100,6 @@ pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
         write_profile: switch_draft::put_in_place(&release.profile, text)?,
     };
     let mut plan = planner::plan(context, &input)?;
-    require_permissions_for(plan.ops(), &live, &release.target)?;
 
     if is_edited {
         let draft = switch_draft::path(&release.profile);
@@ -111,7 +110,7 @@ pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
         let checks = "A real run first compares a trial broker with yours, and tests the volumes";
         plan.notes.explanations.push(("Checks", checks.to_owned()));
     }
-    context.run_plan_with_secrets(&plan, &mut secrets)
+    context.run_plan(plan.with_secrets(&mut secrets))
 }
 
 fn describe_old_brokers(context: &Context, live: &Live) -> Result<ChartSwitch> {

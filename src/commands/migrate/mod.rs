@@ -238,7 +238,7 @@ fn side_by_side(
         );
         plan.warnings.push(warning.into());
     }
-    context.run_plan_with_secrets(&plan, &mut installation.credentials.secrets)
+    context.run_plan(plan.with_secrets(&mut installation.credentials.secrets))
 }
 
 /// Shuts down the old release once its messages have moved. Its volumes are kept.

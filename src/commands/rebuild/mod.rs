@@ -69,7 +69,7 @@ pub(crate) fn run(args: &RebuildArgs, context: &Context) -> Result<ExitCode> {
 
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
     let plan = plan(args, context, &release, state, &credentials)?;
-    context.run_plan_with_secrets(&plan, &mut credentials.secrets)
+    context.run_plan(plan.with_secrets(&mut credentials.secrets))
 }
 
 pub(crate) fn plan(

@@ -10,7 +10,7 @@ use crate::diagnosis::outage::evidence::summary;
 use crate::diagnosis::outage::strategy::{
     Discard, Keep, Request, Strategy, StrategyOption, recommended, table,
 };
-use crate::engine::Impact;
+use crate::engine::{Impact, PlanRun};
 use crate::error::exit_code::ExitCode;
 use crate::live::discovery;
 use crate::live::observe::permissions::RECOVER_PERMISSIONS;
@@ -208,7 +208,7 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
         output::print_result(report.page());
     }
 
-    let outcome = context.run_secondary_plan(&outage.plan_to_save_readings())?;
+    let outcome = context.run_plan(PlanRun::from(&outage.plan_to_save_readings()).secondary())?;
     if outcome != ExitCode::Success {
         return Ok(outcome);
     }
@@ -259,7 +259,7 @@ fn show_evidence(context: &Context, outage: &Outage, options: &[StrategyOption])
 fn save_new_evidence(context: &Context, outage: &Outage) -> Result<()> {
     let save = outage.plan_to_save_readings();
     if save.impact() == Impact::Additive && !context.globals.dry_run {
-        context.run_secondary_plan(&save)?;
+        context.run_plan(PlanRun::from(&save).secondary())?;
     }
     Ok(())
 }

@@ -60,5 +60,5 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
     page.blank();
     output::print_status(page);
 
-    context.run_plan_with_secrets(&plan, &mut credentials::to_compare(context, release)?.secrets)
+    context.run_plan(plan.with_secrets(&mut credentials::to_compare(context, release)?.secrets))
 }

@@ -74,7 +74,7 @@ pub(crate) fn require_permissions_in(
 /// See `require_permissions`.
 pub(crate) fn require_permissions_for(
     ops: impl Iterator<Item = Op>,
-    state: &ClusterState,
+    denied: &[String],
     target: &Target,
 ) -> Result<()> {
     let mut needed = Vec::new();
@@ -87,7 +87,7 @@ pub(crate) fn require_permissions_for(
         }
     }
 
-    require_permissions_in(&needed, state, target)
+    refuse_without(denied, target, |permission| is_one_of(&needed, permission))
 }
 
 /// # Errors

@@ -249,7 +249,7 @@ pub(crate) fn abandon(context: &Context, live: &Live, revision: u64) -> Result<P
             text![release.name(), " is back on its old chart."],
             text!["Next: ", mqctl!["status", name]],
         ],
-        ..Plan::new("abandon", release, live, steps)
+        ..Plan::new("abandon", release, live, steps).without_permission_check()
     };
     Ok(plan.abandoning())
 }

@@ -36,7 +36,7 @@ use crate::live::observe::permissions::{
     EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS,
     install_permissions,
 };
-use crate::live::observe::{StateQuery, require_can_change, require_permissions_for};
+use crate::live::observe::{StateQuery, require_can_change};
 use crate::live::preview::{chart_match, require_accepted};
 use crate::live::state::{BrokerSet, Existence, helm_records};
 use crate::live::{Live, config_edits};
@@ -97,7 +97,7 @@ pub(crate) fn run_with_prerequisites(
         }
 
         let exit_code =
-            context.run_secondary_plan_with_secrets(&next.plan, &mut next.credentials.secrets)?;
+            context.run_plan(next.plan.with_secrets(&mut next.credentials.secrets).secondary())?;
         if !exit_code.is_done() {
             if let Some(release) = &next.moving {
                 move_volumes::clean_up(context, release);
@@ -114,7 +114,7 @@ pub(crate) fn run_with_prerequisites(
 
     let plan_again = || Ok(prepare()?.plan);
     let secrets = &mut next.credentials.secrets;
-    match context.run_renewable_plan(&next.plan, secrets, Some(&plan_again))? {
+    match context.run_plan(next.plan.with_secrets(secrets).rechecked_by(&plan_again))? {
         ExitCode::Success => Ok(so_far),
         exit_code => Ok(exit_code),
     }
@@ -212,6 +212,7 @@ pub(crate) fn prepare_for(
             moving: None,
         });
     };
+    change.require_permissions()?;
     gate::check_all(context, &mut change, &credentials.secrets)?;
 
     let (storage, rest): (Vec<_>, Vec<_>) =
@@ -358,23 +359,20 @@ fn plan_request(
             Export::Impossible(warning) => outline.warnings.push(warning),
         }
     }
-    let planned = DeployPlan { outline, phases };
-    let plan = planned.to_plan();
-    require_permissions(context, &change, &plan, removes_brokers)?;
-
-    Ok(PlannedChange::Change(Box::new(planned)))
+    for permission in fetch_further_denials(context, &change, removes_brokers)? {
+        if !outline.denied.contains(&permission) {
+            outline.denied.push(permission);
+        }
+    }
+    Ok(PlannedChange::Change(Box::new(DeployPlan { outline, phases })))
 }
 
-fn require_permissions(
+/// Checks the permissions that the first observation skipped because few upgrades need them.
+fn fetch_further_denials(
     context: &Context,
     change: &ReleaseChange<'_>,
-    plan: &Plan,
     removes_brokers: bool,
-) -> Result<()> {
-    let ChangeRequest { release, state, .. } = *change.request;
-    require_permissions_for(plan.ops(), state, &release.target)?;
-
-    // Few upgrades need these permissions, so the first observation didn't check them.
+) -> Result<Vec<String>> {
     let mut further = Vec::new();
     if change.transition.recreates_set && !change.opt_ins.recreate {
         further.extend(RECREATE_PERMISSIONS);
@@ -382,11 +380,12 @@ fn require_permissions(
     if removes_brokers {
         further.extend(STOP_PERMISSIONS);
     }
-    if !further.is_empty() {
-        let state = Live::observe(&context.tools, &StateQuery::new(release, &further))?;
-        require_permissions_for(plan.ops(), &state, &release.target)?;
+    if further.is_empty() {
+        return Ok(Vec::new());
     }
-    Ok(())
+
+    let live = Live::observe(&context.tools, &StateQuery::new(change.release, &further))?;
+    Ok(live.into_state().denied)
 }
 
 /// Reads the secrets that are available without the cluster, and warns if they're weak or exposed.

@@ -12,7 +12,6 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::gitops::SyncState;
 use crate::live::Live;
-use crate::live::observe::require_permissions_for;
 use crate::live::refusals::{refusal, require_installed};
 use crate::operations::brokers::login::log_in;
 use crate::operations::brokers::shutdown::{Shutdown, shut_down};
@@ -111,7 +110,5 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
 pub(crate) fn plan_stop(context: &Context, live: &Live) -> Result<Plan> {
     let timeout = context.timeout_or(live.release().profile.timeouts.boot);
     let now = Timestamp(context.now().as_second());
-    let plan = stop(live, timeout, context.user(live.target()), now)?;
-    require_permissions_for(plan.ops(), live, live.target())?;
-    Ok(plan)
+    Ok(stop(live, timeout, context.user(live.target()), now)?)
 }

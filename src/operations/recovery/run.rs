@@ -16,7 +16,6 @@ use crate::kube::{kubectl, objects};
 use crate::live::credentials;
 use crate::live::journal::TimedOutStrategy;
 use crate::live::observe::permissions::RECOVER_PERMISSIONS;
-use crate::live::observe::require_permissions_for;
 use crate::live::state::Existence;
 use crate::operations::backup::offer;
 use crate::operations::definitions::export_first;
@@ -48,7 +47,6 @@ pub(crate) fn run_recovery(
         .map_err(|failure| way_forward::add_hints(context, outage, failure))?;
     plan.warnings.extend(chart_warning);
     plan.begin_with(volume_reader::delete_leftovers(&plan.target, &outage.state));
-    require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;
     if plan.impact().is_destructive() {
         let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
         let pods: Vec<&str> = serving.map(|node| node.pod.as_str()).collect();
@@ -64,7 +62,7 @@ pub(crate) fn run_recovery(
         plan.begin_with(save.steps);
     }
 
-    let outcome = context.run_plan_with_secrets(&plan, &mut secrets)?;
+    let outcome = context.run_plan(plan.with_secrets(&mut secrets))?;
     remember_outcome(context, outage, selected, outcome);
 
     let is_finished = outcome.is_done() || outcome == ExitCode::PartialFailure;

@@ -25,7 +25,7 @@ pub(crate) fn finish(context: &Context, release: &Release) -> Result<ExitCode> {
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
 
     let installation = plan_installation(context, release, state, &credentials, false)?;
-    context.run_plan_with_secrets(&installation.to_plan(), &mut credentials.secrets)
+    context.run_plan(installation.to_plan().with_secrets(&mut credentials.secrets))
 }
 
 /// Reads the release with all its pods and volumes, including any beyond the profile's `replicas`,

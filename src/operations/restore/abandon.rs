@@ -31,7 +31,7 @@ pub(crate) fn run(context: &Context, release: &Release) -> Result<Option<ExitCod
         None => return Ok(None),
     };
     let plan = Plan { timeout: context.timeout_or(plan.timeout), ..plan.abandoning() };
-    context.run_plan_with_secrets(&plan, &mut live.secret.take().unwrap_or_default()).map(Some)
+    context.run_plan(plan.with_secrets(&mut live.secret.take().unwrap_or_default())).map(Some)
 }
 
 /// Returns `None` unless all old volumes still exist.

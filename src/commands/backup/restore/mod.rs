@@ -9,8 +9,8 @@ use serde_json::json;
 use super::RepositoryArgs;
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
-use crate::engine::Plan;
 use crate::engine::lost_messages::LostMessages;
+use crate::engine::{Plan, PlanRun};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
@@ -142,9 +142,9 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     dependencies.add_to(&mut plan);
 
     let check = check_archives(release, backup);
-    let mut exit_code = context.run_secondary_plan(&check)?;
+    let mut exit_code = context.run_plan(PlanRun::from(&check).secondary())?;
     if exit_code == ExitCode::Success {
-        exit_code = context.run_plan_with_secrets(&plan, &mut credentials.secrets)?;
+        exit_code = context.run_plan(plan.with_secrets(&mut credentials.secrets))?;
         old_release::report_kept_volumes(context, release);
     }
     Ok(exit_code)
@@ -162,10 +162,10 @@ fn resume(
     if !plan.steps.is_empty() {
         plan.timeout = context.timeout_or(restore.release.profile.timeouts.boot);
         if context.globals.dry_run {
-            return context.run_plan_with_secrets(&plan, secrets);
+            return context.run_plan(plan.with_secrets(secrets));
         }
 
-        outcome = context.run_secondary_plan_with_secrets(&plan, secrets)?;
+        outcome = context.run_plan(plan.with_secrets(secrets).secondary())?;
         match outcome {
             done if done.is_done() => output::print_status(restore.result()),
             ExitCode::PartialFailure => {}

@@ -56,5 +56,5 @@ pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
         return user::run(context, &release, name);
     }
     let (plan, mut secrets) = prepare(context, &release, args.secret())?;
-    context.run_plan_with_secrets(&plan, &mut secrets)
+    context.run_plan(plan.with_secrets(&mut secrets))
 }

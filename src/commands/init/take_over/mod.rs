@@ -185,7 +185,7 @@ fn import(
     // Otherwise the check would trip over the very Secret that this plan corrects.
     let is_postponed = is_first_run && next.check_cluster(&mut plan)? == ClusterCheck::NeedsSecret;
 
-    let exit_code = context.run_plan_with_secrets(&plan, &mut secrets.duplicate())?;
+    let exit_code = context.run_plan(plan.with_secrets(&mut secrets.duplicate()))?;
     if is_postponed && exit_code.is_done() && !context.globals.dry_run {
         next.check_cluster_afterward()?;
     }

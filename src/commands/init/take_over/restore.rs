@@ -82,7 +82,7 @@ pub(super) fn run(
         lease: None,
         ..Plan::new("init", &release, &state, steps)
     };
-    context.run_plan_with_secrets(&plan, &mut secrets)
+    context.run_plan(plan.with_secrets(&mut secrets))
 }
 
 /// Points the profile at the release it was found on. The original file and kube context may have

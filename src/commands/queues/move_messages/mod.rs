@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args, value_parser};
 use super::live_queue::{Candidates, LiveQueue};
 use super::selection::{QueueArgs, require_name};
 use crate::context::Context;
-use crate::engine::{Danger, Impact, Loss, Plan, Step, Verb, lease};
+use crate::engine::{Danger, Impact, Loss, Plan, PlanRun, Step, Verb, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::discovery;
@@ -18,7 +18,6 @@ use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::messages::Destination;
 use crate::rabbitmq::queues::QueueType;
-use crate::system::secret::SecretStore;
 use crate::text::plurals::count;
 use crate::text::printable::one_line;
 use crate::text::{Text, text};
@@ -81,7 +80,7 @@ pub(super) fn run(args: &MoveArgs, context: &Context) -> Result<ExitCode> {
         }
         plan(&release, &state, &source, target.as_ref(), origins, total)
     };
-    context.run_renewable_plan(&prepare()?, &mut SecretStore::default(), Some(&prepare))
+    context.run_plan(PlanRun::from(&prepare()?).rechecked_by(&prepare))
 }
 
 /// Without a `target`, each message goes to its origin, which must be one of `origins`.

@@ -20,7 +20,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::live::Live;
 use crate::live::observe::permissions::{MOVE_PERMISSIONS, RECOVER_PERMISSIONS};
-use crate::live::observe::{StateQuery, require_permissions_for, require_readable_journal};
+use crate::live::observe::{StateQuery, require_readable_journal};
 use crate::live::queues::fetch_queues;
 use crate::live::refusals::{refusal, require_running_set, unreadable_queues};
 use crate::live::state::ClusterState;
@@ -140,8 +140,8 @@ pub(crate) fn plan(
     let input = CreateInput { offline, volumes, backup, attachments, cluster: &cluster, retention };
     let mut plan = planner::create(input)?;
     plan.warnings.extend(restore_offer);
-    if needs_permissions {
-        require_permissions_for(plan.ops(), state, target)?;
+    if !needs_permissions {
+        plan = plan.without_permission_check();
     }
     Ok(Plan { next_steps, timeout: context.timeout_or(profile.timeouts.boot), ..plan })
 }

@@ -316,6 +316,6 @@ pub(super) fn start_again(state: &Live) -> Plan {
         no_change_message: "nothing to abandon: no backup was interrupted".into(),
         next_steps: vec![ready_line(&release.target)],
         operation: Some(OperationKind::Backup),
-        ..Plan::new("backup create", release, state, steps).abandoning()
+        ..Plan::new("backup create", release, state, steps).abandoning().without_permission_check()
     }
 }

@@ -22,7 +22,6 @@ use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::{helper_pod, kubectl};
-use crate::live::observe::require_permissions_for;
 use crate::live::preview::quota::{Quotas, RequestedVolume};
 use crate::live::refusals::{refusal, require_running_set};
 use crate::live::state::{ClusterState, Existence, VolumeClaim};
@@ -111,7 +110,6 @@ pub(crate) fn plan(
         warnings,
         ..new_plan(context, release, state, steps)
     };
-    require_permissions_for(plan.ops(), state, target)?;
     Ok(Some(plan))
 }
 
@@ -152,7 +150,8 @@ pub(crate) fn settle(context: &Context, release: &Release) -> Result<Plan> {
     }
 
     let summary = "Clean up after the interrupted volume move".to_owned();
-    Ok(Plan { summary, ..new_plan(context, release, state, steps).abandoning() })
+    let plan = Plan { summary, ..new_plan(context, release, state, steps) };
+    Ok(plan.abandoning().without_permission_check())
 }
 
 pub(crate) fn clean_up(context: &Context, release: &Release) {

@@ -36,7 +36,7 @@ pub(crate) fn renew(context: &Context, release: &Release) -> Result<ExitCode> {
         Err(error) if is_new => return Err(error),
         Err(error) => plan.warnings.push(format!("the bindings won't be updated: {error}").into()),
     }
-    context.run_plan_with_secrets(&plan, &mut state.into_state().secret.unwrap_or_default())
+    context.run_plan(plan.with_secrets(&mut state.into_state().secret.unwrap_or_default()))
 }
 
 /// Whether the next certificate may come from a different CA than the current one.

@@ -13,7 +13,6 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::Live;
 use crate::live::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::live::observe::permissions::INSTALL_PERMISSIONS;
-use crate::live::observe::require_permissions_for;
 use crate::operations::brokers::login::log_in;
 use crate::operations::brokers::start::withdraw_announcement;
 use crate::operations::credentials::credentials_secret::CredentialsSecret;
@@ -28,7 +27,7 @@ pub(crate) fn run(context: &Context, name: Option<&str>, live: &Live) -> Result<
 
     let (mut plan, mut secrets) = prepare(context, release, kind)?;
     plan.command = "abandon";
-    context.run_plan_with_secrets(&plan.abandoning(), &mut secrets)
+    context.run_plan(plan.abandoning().with_secrets(&mut secrets))
 }
 
 fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Plan, SecretStore)> {
@@ -58,7 +57,6 @@ fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Pl
 
     let mut plan = plan(&input)?;
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
-    require_permissions_for(plan.ops(), &state, &release.target)?;
     Ok((plan, local.secrets))
 }
 

@@ -10,7 +10,6 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::container::Probe;
 use crate::live::credentials::{self, CredentialOrigin, ResolvedCredentials, outdated};
 use crate::live::observe::permissions::{INSTALL_PERMISSIONS, RESTART_PERMISSIONS};
-use crate::live::observe::require_permissions_for;
 use crate::live::refusals;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
@@ -33,7 +32,7 @@ pub(crate) fn prepare(
     release: &Release,
     kind: SecretKind,
 ) -> Result<(Plan, SecretStore)> {
-    let Release { profile, target, .. } = release;
+    let profile = &release.profile;
 
     // Read the secrets and the release, and check that the chart passes a new secret on.
     if kind == SecretKind::ErlangCookie {
@@ -103,7 +102,6 @@ pub(crate) fn prepare(
 
     let mut plan = rotate(&input)?;
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
-    require_permissions_for(plan.ops(), &state, target)?;
     if is_offline {
         // Pods must start with the new password, and nothing will log in with the old one.
         drop(local.secrets.remove(kind));
