@@ -57,7 +57,7 @@ pub(super) fn handle_completion_request() {
 fn with_candidates(command: Command) -> Command {
     let add = |argument: Arg| {
         let source: Source = match (argument.get_id().as_str(), argument.get_long()) {
-            ("name", None) if needs_profile(&argument) => profiles,
+            ("profile_name", None) => profiles,
             ("name", None) => profiles_and_releases,
             ("topic", None) => topics,
             (_, Some("namespace")) => namespaces,
@@ -70,11 +70,6 @@ fn with_candidates(command: Command) -> Command {
         argument.add(ArgValueCandidates::new(move || candidates(source)))
     };
     command.mut_args(add).mut_subcommands(with_candidates)
-}
-
-/// Goes by the help text for NAME, so the candidates always match what the help promises.
-fn needs_profile(name: &Arg) -> bool {
-    name.get_help().is_some_and(|help| help.to_string().contains("reads profiles/NAME.yaml"))
 }
 
 /// Takes the NAME typed so far, and offers each candidate as soon as it's known.

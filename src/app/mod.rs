@@ -271,6 +271,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn every_recognized_subcommand_exists() {
+        use strum::VariantNames as _;
+
+        for name in crate::text::Subcommand::VARIANTS {
+            assert!(Command::has_subcommand(name), "{name}");
+        }
+    }
+
+    #[test]
     fn command_line_definition_is_valid() {
         Cli::command().debug_assert();
         kubectl_plugin::renamed(Cli::command()).debug_assert();

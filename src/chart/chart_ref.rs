@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::families::hints::{BUILTIN_HINTS, HintValues};
 use super::families::table::{
-    BUILTIN_SECRETS, BUILTIN_SHORTCUTS, ExistingSecret, NO_SECRET, OWN_SECRET, Path, ShortcutValues,
+    BUILTIN_SECRETS, BUILTIN_SHORTCUTS, ExistingSecret, Path, Reserved, ShortcutValues,
 };
 use super::{
     BUILTIN_VERSION, ChartFamily, Contents, EmbeddedChart, ExternalChart, VALUES_DIGEST,
@@ -83,7 +83,7 @@ impl ChartRef {
     /// The values that Helm users set to pass the password and the Erlang cookie.
     pub(crate) fn credential_values(&self) -> Vec<(Path, SecretKind)> {
         let mut values = Vec::new();
-        for path in self.reserved_because(NO_SECRET) {
+        for path in self.reserved_because(Reserved::Secret) {
             let is_password = path.contains(&"password");
             let kind = if is_password { SecretKind::Password } else { SecretKind::ErlangCookie };
             values.push((path, kind));
@@ -97,10 +97,10 @@ impl ChartRef {
 
     /// The values that select the password and cookie keys in an existing Secret.
     pub(crate) fn secret_key_values(&self) -> Vec<Path> {
-        self.reserved_because(OWN_SECRET)
+        self.reserved_because(Reserved::SecretKeyName)
     }
 
-    fn reserved_because(&self, why: &str) -> Vec<Path> {
+    fn reserved_because(&self, why: Reserved) -> Vec<Path> {
         let reserved = self.family().into_iter().flat_map(|family| family.table().reserved);
         reserved.filter(|row| row.why == why).map(|row| row.path).collect()
     }

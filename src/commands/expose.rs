@@ -37,7 +37,7 @@ Examples:
   mqctl expose prodmq --remove                        delete the Service")]
 pub struct ExposeArgs {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
     /// Service type (default: LoadBalancer)
     #[arg(long = "type", value_name = "TYPE", value_parser = service_type())]

@@ -32,7 +32,7 @@ Examples:
 )]
 pub struct ScaleArgs {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
     /// Number of brokers, from 1 to 9 (preferably odd)
     #[arg(value_name = "BROKERS", value_parser = value_parser!(u32).range(1..=9))]

@@ -128,7 +128,7 @@ impl CheckedDefinitions {
     pub(crate) fn warnings(&self) -> Vec<String> {
         let file = self.definitions.file.display();
         let mut lines = Vec::new();
-        for Diagnostic { position, path, message } in self.warnings.iter().take(MAX_LISTED) {
+        for Diagnostic { position, path, message, .. } in self.warnings.iter().take(MAX_LISTED) {
             let line = position.map_or_else(String::new, |(line, _)| format!(":{line}"));
             lines.push(format!("`{file}{line}`: `{path}`: {}", one_line(message)));
         }
@@ -226,6 +226,7 @@ fn locate(faults: Vec<Fault>, document: &DefinitionsDocument) -> Vec<Diagnostic>
         position: position::find(document.text(), &fault.path),
         path: readable_path(&fault.path),
         message: fault.text,
+        is_incomplete: false,
     });
     yaml::sorted(diagnostics.collect())
 }

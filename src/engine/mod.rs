@@ -79,7 +79,7 @@ pub(crate) mod wait;
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is independent of the others")]
 pub struct Plan {
-    /// The command name, such as `upgrade` or `definitions sync`.
+    /// The command name, such as `upgrade` or `definitions sync`. Only for display.
     pub command: &'static str,
     pub target: Target,
     pub names: ResourceNames,

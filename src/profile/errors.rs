@@ -42,10 +42,7 @@ impl InvalidProfile {
     /// Suggests a minimal profile if a required field is missing. Otherwise points to the JSON
     /// Schema, which lets an editor highlight errors.
     pub fn hint(&self) -> Text {
-        let is_incomplete = self.errors.iter().any(|diagnostic| {
-            matches!(diagnostic.path.as_str(), "" | "format" | "namespace")
-                && (diagnostic.message.starts_with("missing") || diagnostic.message == yaml::EMPTY)
-        });
+        let is_incomplete = self.errors.iter().any(|diagnostic| diagnostic.is_incomplete);
 
         // Helm users pass their values with `-f`, which expects a profile.
         let is_values_file =
@@ -74,7 +71,7 @@ impl fmt::Display for InvalidProfile {
             .max()
             .unwrap_or(0);
 
-        for Diagnostic { position, path, message } in listed {
+        for Diagnostic { position, path, message, .. } in listed {
             match position {
                 Some((line, column)) => write!(f, "\n{line:>3}:{column:<3} ")?,
                 None => write!(f, "\n{:8}", "")?,
@@ -111,6 +108,13 @@ impl<'a> Diagnostics<'a> {
         self.list.push(Diagnostic::at(self.document.nearest_place(path), path, text));
     }
 
+    /// Reports the absence of a top-level key that every profile needs.
+    pub(super) fn missing_key(&mut self, key: &str, example: &str) {
+        let message = format!("missing; for example `{key}: {example}`");
+        let diagnostic = Diagnostic::at(self.document.nearest_place(&[key]), &[key], message);
+        self.list.push(Diagnostic { is_incomplete: true, ..diagnostic });
+    }
+
     /// Reports an error at one line of a multiline string.
     pub(super) fn at_line(&mut self, path: &[&str], line: &str, text: impl Into<String>) {
         let (first_line, column) = self.document.nearest_place(path);
@@ -126,7 +130,12 @@ impl<'a> Diagnostics<'a> {
     /// Reports an error at a key that isn't allowed.
     pub(super) fn at_key(&mut self, path: &[&str], text: impl Into<String>) {
         let place = self.document.key_place(path);
-        self.list.push(Diagnostic { position: place, path: dotted(path), message: text.into() });
+        self.list.push(Diagnostic {
+            position: place,
+            path: dotted(path),
+            message: text.into(),
+            is_incomplete: false,
+        });
     }
 
     /// Reports an error at a value, replacing earlier errors there, which have the same cause.

@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use strum::{EnumIter, IntoStaticStr};
 use zeroize::Zeroizing;
 
+use super::known_failure::KnownFailure;
 use super::unavailable;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -585,19 +586,19 @@ pub(crate) fn refusal(reply: &CommandOutput) -> Option<&str> {
 
 /// The error for a failed call. Its kind is transient if a later call may succeed.
 pub(crate) fn failure(operation: &str, reply: &CommandOutput) -> Failure {
-    /// How kubectl and `mqctl_definitions` report that a broker is starting or being replaced.
-    const RESTARTING: [&str; 5] = [
+    /// How kubectl reports that a pod is starting or being replaced.
+    const RESTARTING: [&str; 4] = [
         "container not found",
         "Error from server (NotFound): pods",
         "does not have a host assigned",
         "(ServiceUnavailable)",
-        "the broker is not running",
     ];
 
     // When a container stops, its shell is killed by a signal.
     let was_cut_off = matches!(reply.code, Some(UNREACHABLE | TIMED_OUT | 137 | 143));
     let failure = kubectl::from_output(operation, reply);
-    if was_cut_off || RESTARTING.iter().any(|text| reply.stderr.contains(text)) {
+    let is_stopped = KnownFailure::of(&reply.stderr) == Some(KnownFailure::NotRunning);
+    if was_cut_off || is_stopped || RESTARTING.iter().any(|text| reply.stderr.contains(text)) {
         return Failure { kind: ErrorKind::Unreachable, ..failure };
     }
     failure

@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::broker::{self, Call, Function};
 use super::connections::ClientFilter;
+use super::known_failure::KnownFailure;
 use crate::error::Failure;
 use crate::system::process::{CommandOutput, StdinPart, StdinSource};
 use crate::text::Command;
@@ -56,16 +57,15 @@ pub(crate) fn exported_json(reply: &CommandOutput) -> Result<&str, Failure> {
     }
 
     let failure = broker::failure("export the definitions", reply);
-    if broker::refusal(reply).is_some_and(|reason| reason.contains("fails on parameters")) {
-        let list = Command::new(["rabbitmqctl", "list_parameters"]);
-        return Err(failure.hint(list.comment("in a pod, then use clear_parameter")));
-    }
-    if broker::refusal(reply).is_some_and(|reason| reason.ends_with("of memory")) {
-        return Err(failure.hint(
-            "first raise the brokers' memory limit, in an upgrade that changes nothing else",
-        ));
-    }
-    Err(failure)
+    Err(match broker::refusal(reply).and_then(KnownFailure::of) {
+        Some(KnownFailure::UnexportableParameter) => {
+            let list = Command::new(["rabbitmqctl", "list_parameters"]);
+            failure.hint(list.comment("in a pod, then use clear_parameter"))
+        }
+        Some(KnownFailure::MemoryLimit) => failure
+            .hint("first raise the brokers' memory limit, in an upgrade that changes nothing else"),
+        _ => failure,
+    })
 }
 
 /// Imports JSON definitions. `administrator` gets full access to each new virtual host, unless the

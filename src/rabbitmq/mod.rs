@@ -25,6 +25,7 @@ pub mod definitions;
 pub(crate) mod effective;
 pub mod habits;
 pub mod inventory;
+pub(crate) mod known_failure;
 pub mod log;
 pub(crate) mod login;
 pub(crate) mod membership;

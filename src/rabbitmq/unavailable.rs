@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use super::known_failure::KnownFailure;
+
 /// No change depends on these facts, so their absence doesn't block one.
 const INFORMATIONAL: [&str; 13] = [
     "activity",
@@ -33,7 +35,7 @@ pub(crate) fn is_informational(fact: &str) -> bool {
 
 /// Whether a call failed for this reason even though the broker responded.
 pub(crate) fn is_missing_function(reason: &str) -> bool {
-    reason.contains("lacks the internal function")
+    KnownFailure::of(reason) == Some(KnownFailure::MissingFunction)
 }
 
 /// Fails if a response lacks a fact that a change may depend on.
@@ -51,12 +53,4 @@ pub(super) fn require_essentials(json: &str) -> Result<(), String> {
         return Err(reason);
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn recognizes_the_wording_that_the_broker_uses() {
-        assert!(super::is_missing_function(include_str!("erlang/mqctl_errors.erl")));
-    }
 }

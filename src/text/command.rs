@@ -6,7 +6,7 @@ use std::path::Path;
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
-use super::{Text, command_name, flags, shell};
+use super::{Subcommand, Text, command_name, flags, shell};
 
 /// Substituted for a name that the program would mistake for a flag.
 const INVALID_NAME: &str = "INVALID-NAME";
@@ -99,9 +99,9 @@ impl Command {
         self.program != Program::Other
     }
 
-    /// The mqctl subcommand, or `None` for another program.
-    pub(crate) fn of_mqctl(&self) -> Option<&str> {
-        if self.is_mqctl() { self.words.first().map(String::as_str) } else { None }
+    /// `None` for another program, or a command that no decision depends on.
+    pub(crate) fn subcommand(&self) -> Option<Subcommand> {
+        if self.is_mqctl() { Subcommand::of(self.words.first()?) } else { None }
     }
 
     /// Adds a comment, which a page prints below the command.

@@ -8,6 +8,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
 pub use command::Command;
+pub(crate) use subcommand::Subcommand;
 
 mod command;
 pub(crate) mod command_name;
@@ -16,6 +17,7 @@ pub(crate) mod numbers;
 pub(crate) mod plurals;
 pub(crate) mod printable;
 pub(crate) mod shell;
+mod subcommand;
 
 /// One line of text, made up of spans. `Display` and `Serialize` produce plain text. Build it with
 /// `into()` or `text!`.

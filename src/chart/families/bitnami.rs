@@ -6,9 +6,8 @@ use serde_json::{Value, json};
 use super::ProfileField;
 use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT,
-    NO_SECRET, OWN_SECRET, OWN_VOLUMES, OverrideValue, PasswordRule, PluginFormat, RENAMES_NODES,
-    ShortcutValues, VolumePaths, key, repository, reserved,
+    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, OverrideValue,
+    PasswordRule, PluginFormat, Reserved, ShortcutValues, VolumePaths, key, repository, reserved,
 };
 use super::translation::Rows;
 use super::translation::Rule::{Configuration, Line, To};
@@ -153,15 +152,23 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         },
     ],
     reserved: &[
-        reserved(ALL, &["auth", "password"], NO_SECRET),
-        reserved(ALL, &["auth", "erlangCookie"], NO_SECRET),
-        reserved(from(12, 7, 0), &["auth", "existingSecretPasswordKey"], OWN_SECRET),
-        reserved(from(12, 8, 0), &["auth", "existingSecretErlangKey"], OWN_SECRET),
-        reserved(ALL, &["persistence", "existingClaim"], OWN_VOLUMES),
-        reserved(from(10, 0, 0), &["image", "digest"], "put it in `image.tag` as TAG@sha256:…"),
-        reserved(between((8, 29, 0), (12, 14, 0)), &["persistence", "mountPath"], NEEDS_DEFAULT),
-        reserved(from(9, 0, 0), &["namespaceOverride"], "use `namespace`"),
-        reserved(from(11, 2, 0), &["servicenameOverride"], RENAMES_NODES),
+        reserved(ALL, &["auth", "password"], Reserved::Secret),
+        reserved(ALL, &["auth", "erlangCookie"], Reserved::Secret),
+        reserved(from(12, 7, 0), &["auth", "existingSecretPasswordKey"], Reserved::SecretKeyName),
+        reserved(from(12, 8, 0), &["auth", "existingSecretErlangKey"], Reserved::SecretKeyName),
+        reserved(ALL, &["persistence", "existingClaim"], Reserved::SharedVolume),
+        reserved(
+            from(10, 0, 0),
+            &["image", "digest"],
+            Reserved::Other("put it in `image.tag` as TAG@sha256:…"),
+        ),
+        reserved(
+            between((8, 29, 0), (12, 14, 0)),
+            &["persistence", "mountPath"],
+            Reserved::NeedsDefault,
+        ),
+        reserved(from(9, 0, 0), &["namespaceOverride"], Reserved::Other("use `namespace`")),
+        reserved(from(11, 2, 0), &["servicenameOverride"], Reserved::RenamesNodes),
     ],
     defaults,
 

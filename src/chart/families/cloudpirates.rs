@@ -7,9 +7,8 @@ use serde_json::{Value, json};
 use super::ProfileField;
 use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT,
-    NO_SECRET, OWN_SECRET, OWN_VOLUMES, OverrideValue, PluginFormat, RENAMES_NODES, ShortcutValues,
-    VolumePaths, key, repository, reserved,
+    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, OverrideValue,
+    PluginFormat, Reserved, ShortcutValues, VolumePaths, key, repository, reserved,
 };
 use super::translation::Rows;
 use super::translation::Rule::{Configuration, Line, To};
@@ -118,16 +117,16 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         reserved(
             ALL,
             &["auth", "enabled"],
-            "mqctl needs a password and an Erlang cookie; delete this key",
+            Reserved::Other("mqctl needs a password and an Erlang cookie; delete this key"),
         ),
-        reserved(ALL, &["auth", "password"], NO_SECRET),
-        reserved(ALL, &["auth", "erlangCookie"], NO_SECRET),
-        reserved(ALL, &["auth", "existingPasswordKey"], OWN_SECRET),
-        reserved(ALL, &["auth", "existingErlangCookieKey"], OWN_SECRET),
-        reserved(ALL, &["persistence", "existingClaim"], OWN_VOLUMES),
-        reserved(ALL, &["persistence", "mountPath"], NEEDS_DEFAULT),
-        reserved(ALL, &["peerDiscoveryK8sPlugin", "useLongname"], RENAMES_NODES),
-        reserved(ALL, &["namespaceOverride"], "use `namespace`"),
+        reserved(ALL, &["auth", "password"], Reserved::Secret),
+        reserved(ALL, &["auth", "erlangCookie"], Reserved::Secret),
+        reserved(ALL, &["auth", "existingPasswordKey"], Reserved::SecretKeyName),
+        reserved(ALL, &["auth", "existingErlangCookieKey"], Reserved::SecretKeyName),
+        reserved(ALL, &["persistence", "existingClaim"], Reserved::SharedVolume),
+        reserved(ALL, &["persistence", "mountPath"], Reserved::NeedsDefault),
+        reserved(ALL, &["peerDiscoveryK8sPlugin", "useLongname"], Reserved::RenamesNodes),
+        reserved(ALL, &["namespaceOverride"], Reserved::Other("use `namespace`")),
     ],
     defaults,
 

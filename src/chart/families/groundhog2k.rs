@@ -7,9 +7,8 @@ use serde_json::{Value, json};
 use super::ProfileField;
 use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, NEEDS_DEFAULT, NO_SECRET, OWN_VOLUMES,
-    OverrideValue, PluginFormat, RENAMES_NODES, ShortcutValues, VolumePaths, key, repository,
-    reserved,
+    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, OverrideValue, PluginFormat, Reserved,
+    ShortcutValues, VolumePaths, key, repository, reserved,
 };
 use super::translation::Rows;
 use super::translation::Rule::{Configuration, Line, To};
@@ -120,12 +119,16 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         },
     ],
     reserved: &[
-        reserved(ALL, &["authentication", "user", "value"], "use `credentials.username`"),
-        reserved(ALL, &["authentication", "password", "value"], NO_SECRET),
-        reserved(ALL, &["authentication", "erlangCookie", "value"], NO_SECRET),
-        reserved(ALL, &["storage", "persistentVolumeClaimName"], OWN_VOLUMES),
-        reserved(ALL, &["storage", "volumeName"], NEEDS_DEFAULT),
-        reserved(ALL, &["clustering", "useLongName"], RENAMES_NODES),
+        reserved(
+            ALL,
+            &["authentication", "user", "value"],
+            Reserved::Other("use `credentials.username`"),
+        ),
+        reserved(ALL, &["authentication", "password", "value"], Reserved::Secret),
+        reserved(ALL, &["authentication", "erlangCookie", "value"], Reserved::Secret),
+        reserved(ALL, &["storage", "persistentVolumeClaimName"], Reserved::SharedVolume),
+        reserved(ALL, &["storage", "volumeName"], Reserved::NeedsDefault),
+        reserved(ALL, &["clustering", "useLongName"], Reserved::RenamesNodes),
     ],
     defaults,
 

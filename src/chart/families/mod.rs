@@ -7,7 +7,7 @@ use strum::VariantArray;
 use super::default_values::{find, set};
 use super::version::Version;
 use crate::system::yaml::sanitize;
-use table::{FamilySpec, NO_SECRET};
+use table::{FamilySpec, Reserved};
 
 pub use profile_field::ProfileField;
 
@@ -115,7 +115,7 @@ impl ChartFamily {
     /// The profile field that takes the place of this value, in whichever family has it.
     pub(crate) fn field_for_value(path: &[&str]) -> Option<&'static str> {
         Self::ALL.into_iter().map(Self::table).find_map(|table| {
-            if table.reserved.iter().any(|row| row.path == path && row.why == NO_SECRET) {
+            if table.reserved.iter().any(|row| row.path == path && row.why == Reserved::Secret) {
                 return Some(ProfileField::Secret.field());
             }
 

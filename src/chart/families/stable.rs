@@ -7,9 +7,8 @@ use serde_json::{Value, json};
 use super::ProfileField;
 use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT,
-    NO_SECRET, OWN_VOLUMES, PasswordRule, PluginFormat, ShortcutValues, VolumePaths, key,
-    repository, reserved,
+    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, PasswordRule,
+    PluginFormat, Reserved, ShortcutValues, VolumePaths, key, repository, reserved,
 };
 use super::translation::Rows;
 use super::translation::Rule::{Configuration, To};
@@ -103,10 +102,10 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         why: "a broker may wait 300 s for its peers, but the default probe kills it after 270 s",
     }],
     reserved: &[
-        reserved(ALL, &["rabbitmq", "password"], NO_SECRET),
-        reserved(ALL, &["rabbitmq", "erlangCookie"], NO_SECRET),
-        reserved(ALL, &["persistence", "existingClaim"], OWN_VOLUMES),
-        reserved(ALL, &["persistence", "path"], NEEDS_DEFAULT),
+        reserved(ALL, &["rabbitmq", "password"], Reserved::Secret),
+        reserved(ALL, &["rabbitmq", "erlangCookie"], Reserved::Secret),
+        reserved(ALL, &["persistence", "existingClaim"], Reserved::SharedVolume),
+        reserved(ALL, &["persistence", "path"], Reserved::NeedsDefault),
     ],
     defaults,
 

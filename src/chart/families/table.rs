@@ -8,19 +8,6 @@ use super::{BUILTIN, ChartFamily, ProfileField};
 use crate::chart::version::{Version, VersionRange};
 use crate::system::secret::SecretKind;
 
-/// Why the profile's values must not contain a secret.
-pub(crate) const NO_SECRET: &str = "a profile must not contain secrets; use `credentials`";
-/// Why the profile can't use an existing volume claim.
-pub(crate) const OWN_VOLUMES: &str = "each broker needs its own volume; delete this key";
-/// Why paths and names must keep the chart's defaults.
-pub(crate) const NEEDS_DEFAULT: &str = "mqctl relies on the chart's default; delete this key";
-/// Like [`NEEDS_DEFAULT`], for a key that existing brokers can't drop without leaving their data.
-pub(crate) const RENAMES_NODES: &str = "mqctl relies on the chart's default node names; delete \
-     this key, or use `mqctl migrate` if brokers already have data under other names";
-/// Why the Secret's key names must keep the chart's defaults.
-pub(crate) const OWN_SECRET: &str =
-    "mqctl's Secret uses the chart's default key names; delete this key";
-
 /// The initial delay for a liveness probe that fails until the broker has booted.
 ///
 /// This gives a booting broker 750 s before Kubernetes restarts it. A broker waits 300 s for its
@@ -121,7 +108,7 @@ impl FamilySpec {
     /// The paths that aren't allowed in the profile's `values:`, and why.
     pub(crate) fn refused(&self, version: Version) -> impl Iterator<Item = (Path, String)> {
         let reserved = self.reserved.iter().filter(move |row| row.versions.contains(version));
-        reserved.map(|row| (row.path, row.why.to_owned()))
+        reserved.map(|row| (row.path, row.why.to_string()))
     }
 }
 
@@ -273,7 +260,26 @@ impl OverrideValue {
 pub(crate) struct ReservedValue {
     pub(crate) versions: VersionRange,
     pub(crate) path: Path,
-    pub(crate) why: &'static str,
+    pub(crate) why: Reserved,
+}
+
+/// Why a profile can't set a value. `Display` prints the advice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+pub(crate) enum Reserved {
+    #[strum(to_string = "a profile must not contain secrets; use `credentials`")]
+    Secret,
+    #[strum(to_string = "mqctl's Secret uses the chart's default key names; delete this key")]
+    SecretKeyName,
+    #[strum(to_string = "each broker needs its own volume; delete this key")]
+    SharedVolume,
+    #[strum(to_string = "mqctl relies on the chart's default; delete this key")]
+    NeedsDefault,
+    /// Existing brokers can't drop such a key without leaving their data.
+    #[strum(to_string = "mqctl relies on the chart's default node names; delete this key, or use \
+                         `mqctl migrate` if brokers already have data under other names")]
+    RenamesNodes,
+    #[strum(to_string = "{0}")]
+    Other(&'static str),
 }
 
 // These constructors keep each table row on one line.
@@ -286,10 +292,6 @@ pub(crate) const fn key(versions: VersionRange, path: Path, field: ProfileField)
     ValueMapping { versions, path, field }
 }
 
-pub(crate) const fn reserved(
-    versions: VersionRange,
-    path: Path,
-    why: &'static str,
-) -> ReservedValue {
+pub(crate) const fn reserved(versions: VersionRange, path: Path, why: Reserved) -> ReservedValue {
     ReservedValue { versions, path, why }
 }

@@ -50,7 +50,7 @@ mod production;
   mqctl check --offline prodmq     check only the files")]
 pub struct CheckArgs {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
     /// Check only the profile and its files, without contacting the cluster
     #[arg(long)]

@@ -31,7 +31,7 @@ use crate::profile::Release;
   mqctl credentials adopt prodmq --new-password     if the password is lost")]
 pub struct AdoptArgs {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
     /// Generate a new password if the current one can't be found
     ///

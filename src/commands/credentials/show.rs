@@ -34,7 +34,7 @@ use crate::ui::page::{Page, Table};
   mqctl credentials show prodmq --reveal     print the secrets")]
 pub struct CredentialsShowArgs {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
     /// Print the secrets instead of comparing them, if stdout is a terminal
     #[arg(long)]

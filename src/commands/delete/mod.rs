@@ -30,7 +30,7 @@ Examples:
   mqctl delete prodmq --purge --confirm prodmq     purge without a prompt")]
 pub struct DeleteArgs {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
     /// Also delete the volumes and the Secret, losing all messages
     #[arg(long)]

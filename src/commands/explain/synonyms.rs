@@ -3,7 +3,7 @@
 
 use clap::error::{ContextKind, ErrorKind};
 
-use crate::text::{Command, Text, command_name, mqctl};
+use crate::text::{Command, Subcommand, Text, command_name, mqctl};
 
 /// The words that map to a command. A word may map to more than one.
 struct Synonyms {
@@ -182,12 +182,16 @@ pub(crate) fn suggest_for_flag(error: &clap::Error) -> Option<clap::Error> {
     // Elsewhere, `-f` is more likely to mean `--force` or `--follow`.
     let command = std::env::args_os()
         .find(|argument| command_name::commands().iter().any(|name| argument == name.as_str()))?;
-    if !matches!(command.to_str()?, "init" | "install" | "upgrade" | "plan") {
+    let command = Subcommand::of(command.to_str()?)?;
+    if !matches!(
+        command,
+        Subcommand::Init | Subcommand::Install | Subcommand::Upgrade | Subcommand::Plan
+    ) {
         return None;
     }
 
     let flag = error.get(ContextKind::InvalidArg)?.to_string();
-    let is_init = command == "init";
+    let is_init = command == Subcommand::Init;
 
     // Don't repeat the argument, because a chart's URL may contain a password.
     if !flag.starts_with('-') && flag.contains('/') {

@@ -49,7 +49,7 @@ Examples:
   mqctl export prodmq flux --helm-repository oci://registry.example/charts")]
 pub struct ExportArgs {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: String,
     /// Export format
     #[arg(value_enum)]

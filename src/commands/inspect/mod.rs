@@ -30,7 +30,7 @@ pub(crate) mod page;
   mqctl inspect prodmq -o json | jq .objects     print the objects only")]
 pub struct InspectArgs {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
 }
 

@@ -27,7 +27,7 @@ use crate::operations::profile_file::switch_draft;
 use crate::profile::{self, InvalidProfile, Profile, Release};
 use crate::system::input_file;
 use crate::system::secret::SecretStore;
-use crate::text::mqctl;
+use crate::text::{Subcommand, mqctl};
 
 /// Whether the built-in chart can take on this release's names and volumes.
 pub(super) fn supports(profile: &Profile) -> bool {
@@ -207,7 +207,7 @@ fn since_interruption(live: &Live, record: &ChartSwitch, text: &str) -> Vec<Omis
         risks.push(Omission::risky("this profile isn't the one that passed the checks"));
     }
 
-    let last_run = live.journal.history.iter().rfind(|entry| entry.command == "migrate");
+    let last_run = live.journal.history.iter().rfind(|entry| entry.ran(Subcommand::Migrate));
     if last_run.is_some_and(|entry| entry.outcome == Some(Outcome::DataMissing)) {
         risks.push(Omission::risky("the last run found data missing, and finishing accepts that"));
     }

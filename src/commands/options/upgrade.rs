@@ -15,7 +15,7 @@ use crate::operations::deploy::to_version;
 #[command(mut_args = profile_as_file)]
 pub struct UpgradeOptions {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
     /// Upgrade to this RabbitMQ version and save it in the profile
     ///

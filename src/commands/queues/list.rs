@@ -29,9 +29,6 @@ use crate::ui::page::{Page, Table};
 /// The number of readings in a sparkline. With the default `--sample`, they span about a minute.
 const SPARKLINE_LENGTH: usize = 12;
 
-/// Shown instead of a time for a queue that isn't draining.
-pub(super) const NEVER: &str = "never";
-
 /// List queues with their message counts, consumers and rates
 ///
 /// The largest queue comes first. The table hides idle queues (no messages and no consumers) unless
@@ -91,17 +88,27 @@ impl<'a> QueueSummary<'a> {
         }
     }
 
-    /// The estimated time to drain. Blank if no messages are waiting, and for streams, which retain
-    /// their messages.
-    pub(super) fn empty_in(&self) -> String {
+    /// The estimated time to drain. `None` if no messages are waiting, and for streams, which
+    /// retain their messages.
+    pub(super) fn empty_in(&self) -> Option<DrainTime> {
         match (self.ready, self.seconds_until_empty) {
-            (None, _) => "no response".to_owned(),
-            (Some(0), _) => String::new(),
-            _ if self.kind == QueueType::Stream || self.in_per_second.is_none() => String::new(),
-            (_, Some(seconds)) => format_age(seconds),
-            (_, None) => NEVER.to_owned(),
+            (None, _) => Some(DrainTime::Unknown),
+            (Some(0), _) => None,
+            _ if self.kind == QueueType::Stream || self.in_per_second.is_none() => None,
+            (_, Some(seconds)) => Some(DrainTime::After(format_age(seconds))),
+            (_, None) => Some(DrainTime::Never),
         }
     }
+}
+
+#[derive(strum::Display)]
+pub(super) enum DrainTime {
+    #[strum(to_string = "{0}")]
+    After(String),
+    #[strum(to_string = "never")]
+    Never,
+    #[strum(to_string = "no response")]
+    Unknown,
 }
 
 /// Each queue's recent message counts.
@@ -213,7 +220,7 @@ fn table(queues: &[QueueSummary<'_>], history: Option<&History>) -> Table {
         row.push(queue.kind.to_string());
         row.extend(numbers.map(|number| number.unwrap_or_else(|| "-".to_owned())));
         row.extend(history.map(|history| sparkline(&history[queue.id])));
-        row.push(queue.empty_in());
+        row.push(queue.empty_in().map_or_else(String::new, |time| time.to_string()));
         rows.push(row);
     }
 

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::list::{NEVER, QueueSummary};
+use super::list::{DrainTime, QueueSummary};
 use super::selection::{QueueArgs, select};
 use crate::commands::options::sampling::SamplingArgs;
 use crate::commands::options::watch::Frame;
@@ -206,11 +206,18 @@ impl<'a> QueueReport<'a> {
         let QueueTraffic { id, kind, policies, settings, members, .. } = self.queue;
         let summary = QueueSummary::new(self.queue, self.sampling);
 
-        let publishers =
-            self.publishers().into_iter().map(|publisher| match publisher.per_second {
+        let mut publishers: Vec<String> = self
+            .publishers()
+            .into_iter()
+            .map(|publisher| match publisher.per_second {
                 Some(rate) => format!("{}: {}/s", publisher.description, format_rate(rate)),
                 None => publisher.description,
-            });
+            })
+            .collect();
+        if publishers.is_empty() {
+            publishers.push("none seen".to_owned());
+        }
+
         let bindings =
             self.bindings().map(|(exchange, key)| format!("`{exchange}` with key `{key}`"));
         let members = members.iter().map(|(broker, role)| format!("{} ({role})", pod_of(broker)));
@@ -218,7 +225,7 @@ impl<'a> QueueReport<'a> {
             ("messages", vec![self.messages(&summary)]),
             ("disk", self.disk_lines()),
             ("rates", vec![rates(&summary)]),
-            ("publishers", publishers.collect()),
+            ("publishers", publishers),
             ("consumers", self.consumer_lines()),
             ("policy", policies.clone()),
             ("settings", settings.iter().map(|(key, value)| format!("{key}: {value}")).collect()),
@@ -228,8 +235,7 @@ impl<'a> QueueReport<'a> {
 
         let mut rows = Vec::new();
         for (heading, lines) in &facts {
-            let none = if *heading == "publishers" { "none seen" } else { "none" };
-            rows.push([*heading, lines.first().map_or(none, String::as_str)]);
+            rows.push([*heading, lines.first().map_or("none", String::as_str)]);
             rows.extend(lines.iter().skip(1).map(|line| ["", line.as_str()]));
         }
 
@@ -295,8 +301,8 @@ fn rates(summary: &QueueSummary<'_>) -> String {
 
     let rates = format!("in {}/s, out {}/s", format_rate(incoming), format_rate(outgoing));
     match summary.empty_in() {
-        time if time.is_empty() => rates,
-        time if time == NEVER => format!("{rates}; not draining"),
-        time => format!("{rates}; empty in {time}"),
+        None => rates,
+        Some(DrainTime::Never) => format!("{rates}; not draining"),
+        Some(time) => format!("{rates}; empty in {time}"),
     }
 }

@@ -22,8 +22,8 @@ use crate::operations::reinstall::{fetch_release, finish, plan_installation};
 use crate::profile::Release;
 use crate::rabbitmq::inventory::{self, ClusterInventory};
 use crate::system::secret::SecretKind;
-use crate::text::Text;
 use crate::text::printable::one_line;
+use crate::text::{Subcommand, Text};
 use source::SourceInput;
 
 mod source;
@@ -44,7 +44,7 @@ mod source;
   mqctl rebuild prodmq --file backup.json     import these definitions")]
 pub struct RebuildArgs {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
     /// Import this file (default: a fresh export, or the latest backup)
     #[arg(short, long, value_name = "PATH", group = "source")]
@@ -62,7 +62,7 @@ pub(crate) fn run(args: &RebuildArgs, context: &Context) -> Result<ExitCode> {
     let mut state = fetch_release(context, &release)?;
     // The user is rerunning the command to finish that rebuild, not to start another.
     if state.journal.operation == Some(journal::Operation::Rebuilt)
-        || state.was_killed_after("rebuild")
+        || state.was_killed_after(Subcommand::Rebuild)
     {
         return finish(context, &release);
     }

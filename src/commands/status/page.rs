@@ -16,7 +16,7 @@ use crate::rabbitmq::{self, BrokerStatus};
 use crate::text::numbers::format_rate;
 use crate::text::plurals::count;
 use crate::text::printable::one_line;
-use crate::text::{Style, Text, mqctl, text};
+use crate::text::{Style, Subcommand, Text, mqctl, text};
 use crate::ui::output::{format_age, format_bytes};
 use crate::ui::page::{Page, Table};
 
@@ -288,7 +288,8 @@ impl StatusReport<'_> {
 
         // After a rollback, the profile may still have the change that failed.
         let mut history = self.state.journal.history.iter();
-        let last_deploy = history.rfind(|it| matches!(it.command.as_str(), "install" | "upgrade"));
+        let last_deploy =
+            history.rfind(|it| it.ran(Subcommand::Install) || it.ran(Subcommand::Upgrade));
         if last_deploy.is_some_and(|entry| entry.outcome == Some(Outcome::Failed))
             && self.drift.iter().any(Difference::is_fixed_by_upgrade)
         {

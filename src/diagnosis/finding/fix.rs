@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::risk::Risk;
 use crate::kube::target::Target;
-use crate::text::Command;
+use crate::text::{Command, Subcommand};
 
 /// One step of a fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -197,9 +197,19 @@ impl Fix {
     }
 
     /// Whether a step runs one of these mqctl subcommands.
-    pub(crate) fn runs_any(&self, subcommands: &[&str]) -> bool {
-        let mut names = self.commands().filter_map(|(command, _)| command.of_mqctl());
+    pub(crate) fn runs_any(&self, subcommands: &[Subcommand]) -> bool {
+        let mut names = self.commands().filter_map(|(command, _)| command.subcommand());
         names.any(|name| subcommands.contains(&name))
+    }
+
+    /// Whether a step recovers, rebuilds or restores the cluster.
+    pub(crate) fn runs_recovery(&self) -> bool {
+        self.runs_any(&[
+            Subcommand::Recover,
+            Subcommand::ForceBoot,
+            Subcommand::Rebuild,
+            Subcommand::Backup,
+        ])
     }
 
     pub(in crate::diagnosis) fn replaces(&self, pod: &str) -> bool {

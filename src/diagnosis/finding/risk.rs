@@ -14,7 +14,8 @@ pub struct Risk {
     pub(in crate::diagnosis) losses: Vec<String>,
     cautions: Vec<String>,
     /// What to tell a program if no loss is known. It says nothing specific, so pages leave it out.
-    pub(in crate::diagnosis) otherwise: &'static str,
+    /// `None` if the fix is otherwise harmless.
+    pub(in crate::diagnosis) general: Option<&'static str>,
 }
 
 impl Risk {
@@ -25,7 +26,7 @@ impl Risk {
 
     /// For a fix that's harmless in itself. `doctor` may still find losses in a given release.
     pub(crate) fn none() -> Self {
-        Self { otherwise: NONE, ..Self::of_actions() }
+        Self { general: None, ..Self::of_actions() }
     }
 
     pub(crate) fn loss(loss: impl Into<String>) -> Self {
@@ -33,7 +34,7 @@ impl Risk {
     }
 
     pub(crate) fn losses(losses: impl IntoIterator<Item = String>) -> Self {
-        Self { losses: Vec::from_iter(losses), cautions: Vec::new(), otherwise: "not assessed" }
+        Self { losses: Vec::from_iter(losses), cautions: Vec::new(), general: Some("not assessed") }
     }
 
     pub(crate) fn caution(mut self, caution: impl Into<String>) -> Self {
@@ -47,7 +48,7 @@ impl Risk {
 
     /// The line for a page, if there's anything specific to say.
     pub(super) fn specifics(&self) -> Option<String> {
-        let otherwise = (self.otherwise == NONE).then_some(NONE);
+        let otherwise = self.general.is_none().then_some(NONE);
         (!self.is_empty()).then(|| self.describe(otherwise))
     }
 
@@ -58,7 +59,7 @@ impl Risk {
         }
 
         // A "but" contrasts with "none", and makes no sense after anything else.
-        let is_harmless = parts == [NONE];
+        let is_harmless = self.losses.is_empty() && self.general.is_none();
         for caution in &self.cautions {
             let plain = caution.strip_prefix("but ").unwrap_or(caution);
             parts.push(if is_harmless { caution } else { plain });
@@ -69,7 +70,7 @@ impl Risk {
 
 impl fmt::Display for Risk {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.describe(Some(self.otherwise)))
+        formatter.write_str(&self.describe(Some(self.general.unwrap_or(NONE))))
     }
 }
 

@@ -5,8 +5,8 @@ use anyhow::anyhow;
 use super::delays::{fetch_symptoms, redactor};
 use super::kind_of_failed_start;
 use super::rollout::Rollout;
+use crate::context::operation::OperationKind;
 use crate::diagnosis::catalog::{self, Origin};
-use crate::engine::Plan;
 use crate::engine::execution::{CONTINUE, Execution};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -38,7 +38,7 @@ pub(super) fn not_ready(run: &Execution<'_>, last: Option<&Rollout>) -> anyhow::
 
     let events = plan.target.kubectl(&["get", "events", "--sort-by", ".lastTimestamp"]);
     Failure::new(ErrorKind::TimedOut, message)
-        .hint(next_command(plan, pods))
+        .hint(next_command(run, pods))
         .hint(events.comment(format!("shows the events for {}", plan.names.stateful_set)))
         .code(cause(pods))
         .into()
@@ -75,8 +75,8 @@ fn evidence(run: &Execution<'_>, pod: &BrokerPod, heading: &str, redactor: &Reda
     symptoms.iter().flat_map(|symptom| ["\n    | ".to_owned(), symptom.to_string()]).collect()
 }
 
-fn next_command(plan: &Plan, pods: &[BrokerPod]) -> Text {
-    let profile = plan.profile_name();
+fn next_command(run: &Execution<'_>, pods: &[BrokerPod]) -> Text {
+    let profile = run.plan.profile_name();
 
     // If a broker fails on every start, waiting won't help, and the user needs a diagnosis.
     let always_fails = pods.iter().any(|pod| match pod.state {
@@ -92,8 +92,9 @@ fn next_command(plan: &Plan, pods: &[BrokerPod]) -> Text {
         .iter()
         .any(|pod| matches!(&pod.state, PodState::Booting(phase) if phase.waits_for_tables()));
     let is_deadlock = waits_for_peers && pods.iter().all(|pod| pod.state != PodState::Ready);
-    let is_recovering = matches!(plan.command, "recover" | "force-boot");
-    if plan.command == "start" || (is_deadlock && !is_recovering) {
+    let is_recovering = run.context.operation == Some(OperationKind::Recover);
+    let is_starting = run.context.operation == Some(OperationKind::Start);
+    if is_starting || (is_deadlock && !is_recovering) {
         return mqctl!["recover", profile].comment("if the brokers are waiting for each other");
     }
 

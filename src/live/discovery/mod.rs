@@ -19,7 +19,7 @@ use crate::profile::errors::nearest;
 use crate::profile::{self, OmittedName, ProfileNotFound, Release, draft};
 use crate::system::dns_names::DnsLabel;
 use crate::text::printable::one_line;
-use crate::text::{Command, Text, mqctl};
+use crate::text::{Command, Subcommand, Text, mqctl};
 use crate::ui::{output, prompt};
 
 pub(crate) use describe::describe;
@@ -142,7 +142,7 @@ fn ambiguous(command: &str, name: Option<&str>, candidates: &[&Workload]) -> Fai
 
     let message = format!("{problem}:\n  {}", titles.join("\n  "));
     let failure = Failure::new(ErrorKind::Usage, message).hint(hint);
-    if command == "doctor" {
+    if Subcommand::of(command) == Some(Subcommand::Doctor) {
         return failure.hint(mqctl!["doctor", "-A"].comment("checks all of them"));
     }
     failure

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Journal;
 use crate::system::timestamp::Timestamp;
+use crate::text::Subcommand;
 use crate::text::printable::one_line;
 
 const MAX_ENTRIES: usize = 50;
@@ -55,6 +56,10 @@ pub struct RecordedChange {
 }
 
 impl Entry {
+    pub(crate) fn ran(&self, subcommand: Subcommand) -> bool {
+        Subcommand::of(&self.command) == Some(subcommand)
+    }
+
     fn is_restore(&self) -> bool {
         self.command == "backup restore"
     }

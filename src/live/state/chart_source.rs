@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use crate::chart::families::table::{FamilySpec, NO_SECRET};
+use crate::chart::families::table::{FamilySpec, Reserved};
 use crate::chart::version::Version;
 use crate::chart::{self, ChartFamily, ProfileField, split_title};
 use crate::helm::record::{ReleaseRecord, objects_of_kind};
@@ -231,7 +231,7 @@ fn paths_where(values: &Map<String, Value>, condition: fn(&Value) -> bool) -> BT
 /// Whether the values set both secrets, either directly or through existing Secrets.
 fn pins_secrets(table: &FamilySpec, values: &Map<String, Value>) -> bool {
     let is_set = |path| chart::find_in(values, path).is_some_and(|value| !chart::is_empty(value));
-    let mut secrets = table.reserved.iter().filter(|row| row.why == NO_SECRET);
+    let mut secrets = table.reserved.iter().filter(|row| row.why == Reserved::Secret);
     let mut references = table.mapped.iter().filter(|row| row.field == ProfileField::Secret);
     secrets.all(|row| is_set(row.path)) || references.all(|row| is_set(row.path))
 }

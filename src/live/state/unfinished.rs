@@ -17,7 +17,7 @@ use crate::system::secret::SecretKind::{self};
 use crate::system::timestamp::Timestamp;
 use crate::text::plurals::count;
 use crate::text::printable::one_line;
-use crate::text::{Command, Text, mqctl, text};
+use crate::text::{Command, Subcommand, Text, mqctl, text};
 
 /// An unfinished operation that no process is working on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -222,11 +222,11 @@ impl ClusterState {
     }
 
     /// Whether this command finished its work but was killed before releasing its Lease.
-    pub(crate) fn was_killed_after(&self, command: &str) -> bool {
+    pub(crate) fn was_killed_after(&self, command: Subcommand) -> bool {
         let (Some(lease), Some(last)) = (&self.lease, self.journal.history.last()) else {
             return false;
         };
-        let has_succeeded = last.command == command && last.outcome == Some(Outcome::Succeeded);
+        let has_succeeded = last.ran(command) && last.outcome == Some(Outcome::Succeeded);
 
         // A later run of the command would have acquired the Lease after that entry began.
         let is_same_run =

@@ -69,8 +69,7 @@ pub(crate) fn find_cause(context: &Context, outage: &Outage) -> Option<Finding> 
 
     let causes = group_by_cause(rules::findings(&snapshot)).into_iter().map(|group| group.finding);
     let mut errors = causes.filter(Finding::is_error);
-    let cause =
-        errors.find(|it| !it.fix.runs_any(&["recover", "force-boot", "rebuild", "backup"]))?;
+    let cause = errors.find(|it| !it.fix.runs_recovery())?;
     Some(Finding { fix: cause.fix.clone().without_alternatives(), ..cause })
 }
 

@@ -33,8 +33,12 @@ impl LoadError {
         if let Self::Invalid(error) = self {
             return error;
         }
-        let diagnostic =
-            Diagnostic { position: None, path: "chart.ref".to_owned(), message: self.to_string() };
+        let diagnostic = Diagnostic {
+            position: None,
+            path: "chart.ref".to_owned(),
+            message: self.to_string(),
+            is_incomplete: false,
+        };
         InvalidProfile::new(path, vec![diagnostic])
     }
 

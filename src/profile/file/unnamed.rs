@@ -5,7 +5,7 @@ use std::sync::Once;
 
 use super::search::{SearchPath, list};
 use crate::error::{ErrorKind, Failure};
-use crate::text::{Command, mqctl};
+use crate::text::{Command, Subcommand, mqctl};
 use crate::ui::output;
 
 /// What a command does when NAME is omitted and there is only one candidate.
@@ -59,8 +59,10 @@ fn missing_name(reason: &str) -> Failure {
 
 /// `command` can be several words, such as `credentials show`.
 fn with_name(command: &str, name: &str) -> Command {
-    let needs_no_cluster =
-        matches!(command.split(' ').next(), Some("chart" | "inspect" | "profile"));
+    let needs_no_cluster = matches!(
+        Subcommand::of(command),
+        Some(Subcommand::Chart | Subcommand::Inspect | Subcommand::Profile)
+    );
     let command = Command::mqctl(command.split(' ')).args([name]);
     if needs_no_cluster { command.offline() } else { command }
 }

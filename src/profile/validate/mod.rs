@@ -146,7 +146,7 @@ fn check_format(format: Option<i64>, errors: &mut Diagnostics) {
 /// Reports a missing top-level key, unless the key is present and already has an error.
 fn report_missing(key: &str, example: &str, errors: &mut Diagnostics) {
     if !errors.has(&[key]) {
-        errors.at_value(&[key], format!("missing; for example `{key}: {example}`"));
+        errors.missing_key(key, example);
     }
 }
 

@@ -44,7 +44,7 @@ describe(_Class, Reason, Stack) ->
     end.
 
 
-%% `unavailable.rs` recognizes this wording.
+%% `known_failure.rs` recognizes this wording.
 missing_function(undef, [{Module, Function, Arguments, _} | _]) when is_list(Arguments) ->
     iolist_to_binary(io_lib:format("this RabbitMQ version lacks the internal function `~w:~w/~b`", [Module, Function, length(Arguments)]));
 missing_function({exception, Reason, RemoteStack}, _Stack) ->

@@ -26,9 +26,6 @@ pub type Position = (usize, usize);
 /// The file size limit.
 pub(crate) const MAX_BYTES: usize = 1 << 20;
 
-/// The message for a file that contains nothing but comments.
-pub(crate) const EMPTY: &str = "the file is empty";
-
 /// An error in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
@@ -36,6 +33,8 @@ pub struct Diagnostic {
     /// A dotted path such as `storage.size`, or empty if the message is about the whole file.
     pub path: String,
     pub message: String,
+    /// The file is empty, or lacks a key that every file of its kind needs.
+    pub is_incomplete: bool,
 }
 
 impl Diagnostic {
@@ -44,11 +43,21 @@ impl Diagnostic {
         path: &[impl AsRef<str>],
         message: impl Into<String>,
     ) -> Self {
-        Self { position: Some(position), path: dotted(path), message: message.into() }
+        Self {
+            position: Some(position),
+            path: dotted(path),
+            message: message.into(),
+            is_incomplete: false,
+        }
     }
 
     fn without_path(position: Position, message: impl Into<String>) -> Self {
-        Self { position: Some(position), path: String::new(), message: message.into() }
+        Self {
+            position: Some(position),
+            path: String::new(),
+            message: message.into(),
+            is_incomplete: false,
+        }
     }
 }
 
@@ -137,7 +146,12 @@ pub(crate) fn parse_with_diagnostics(text: &str) -> (Option<Document>, Vec<Diagn
                     error.location().map(|location| (location.line(), location.column()));
                 // Don't use `serde_yaml`'s message, which may quote the file.
                 let message = "cannot be read as YAML".to_owned();
-                errors.push(Diagnostic { position, path: String::new(), message });
+                errors.push(Diagnostic {
+                    position,
+                    path: String::new(),
+                    message,
+                    is_incomplete: false,
+                });
             }
             (None, errors)
         }
@@ -314,7 +328,12 @@ fn check_text(text: &str) -> Result<(), Diagnostic> {
 
 /// The error for a file larger than [`MAX_BYTES`].
 pub(crate) fn too_big() -> Diagnostic {
-    Diagnostic { position: None, path: String::new(), message: "larger than 1 MiB".to_owned() }
+    Diagnostic {
+        position: None,
+        path: String::new(),
+        message: "larger than 1 MiB".to_owned(),
+        is_incomplete: false,
+    }
 }
 
 /// The error for a file that isn't UTF-8. `valid` is the text before the first invalid byte.

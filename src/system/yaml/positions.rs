@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
 use serde_json::Value;
 
-use super::{Diagnostic, EMPTY, Position, sanitize};
+use super::{Diagnostic, Position, sanitize};
 
 /// The nesting limit, which also bounds all recursion over a file.
 const MAX_DEPTH: usize = 64;
@@ -102,7 +102,11 @@ impl<'a> PositionParser<'a> {
                 _ => {}
             }
         }
-        root.ok_or_else(|| self.stop((1, 1), EMPTY))
+        root.ok_or_else(|| {
+            let diagnostic = Diagnostic::without_path((1, 1), "the file is empty");
+            self.errors.push(Diagnostic { is_incomplete: true, ..diagnostic });
+            Stop
+        })
     }
 
     fn next(&mut self) -> Result<(Event<'a>, Position), Stop> {

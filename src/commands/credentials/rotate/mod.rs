@@ -26,7 +26,7 @@ mod user;
   mqctl credentials rotate prodmq --cookie     change the Erlang cookie")]
 pub struct RotateArgs {
     /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
+    #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
     /// Change the Erlang cookie instead (stops and starts all brokers)
     #[arg(long)]

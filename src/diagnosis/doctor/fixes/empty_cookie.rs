@@ -7,7 +7,7 @@ use super::dispatch::{self, COOKIE_FILE};
 use super::helm;
 use super::owner::{Owner, git};
 use crate::chart::ChartFamily;
-use crate::chart::families::table::NO_SECRET;
+use crate::chart::families::table::Reserved;
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::Fix;
 use crate::text::Command;
@@ -52,7 +52,7 @@ fn set_cookie(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Fix {
 }
 
 fn cookie_value(family: ChartFamily) -> Option<&'static [&'static str]> {
-    let mut secrets = family.table().reserved.iter().filter(|row| row.why == NO_SECRET);
+    let mut secrets = family.table().reserved.iter().filter(|row| row.why == Reserved::Secret);
     secrets.find(|row| row.path.contains(&"erlangCookie")).map(|row| row.path)
 }
 

@@ -3,10 +3,10 @@
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
-use crate::text::mqctl;
+use crate::text::{Subcommand, mqctl};
 
 /// The commands in fixes that need every broker to be ready.
-const NEED_READY_BROKERS: [&str; 2] = ["migrate", "scale"];
+const NEED_READY_BROKERS: [Subcommand; 2] = [Subcommand::Migrate, Subcommand::Scale];
 
 pub(crate) fn defer(snapshot: &Snapshot, finding: &mut Finding) {
     // An interrupted operation can be resumed in the state that it left behind.

@@ -10,7 +10,7 @@ use crate::diagnosis::finding::{Finding, Fix};
 use crate::diagnosis::forecast::data_in_pods::DataInPods;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::text::plurals::{count, named};
-use crate::text::{Command, mqctl};
+use crate::text::{Command, Subcommand, mqctl};
 
 pub(crate) fn assess(snapshot: &Snapshot, finding: &mut Finding) {
     add_risks(snapshot, &mut finding.fix, &mut finding.risk);
@@ -53,23 +53,26 @@ fn add_risks(snapshot: &Snapshot, fix: &mut Fix, risk: &mut Risk) {
     }
 
     let is_manual = fix.actions.iter().any(|action| matches!(action, Action::Manual(_)));
-    risk.otherwise = match commands.iter().find_map(|it| general_risk(snapshot, it, risk)) {
-        Some(general) => general,
-        None if is_manual && risk.is_empty() => "depends on the change that you make",
-        None => "none",
+    risk.general = match commands.iter().find_map(|it| general_risk(snapshot, it, risk)) {
+        None if is_manual && risk.is_empty() => Some("depends on the change that you make"),
+        general => general,
     };
 }
 
 /// What an mqctl command may lose, whichever problem it's meant to fix.
 fn operation_risk(snapshot: &Snapshot, command: &Command) -> Option<&'static str> {
-    match command.of_mqctl()? {
-        "install" | "upgrade" if snapshot.running().next().is_some() => {
+    match command.subcommand()? {
+        Subcommand::Install | Subcommand::Upgrade if snapshot.running().next().is_some() => {
             Some("applies the whole profile, which may restart the brokers")
         }
-        "abandon" => Some("the operation can't be resumed afterward"),
-        "credentials" => Some("brokers may restart, and clients may need new credentials"),
-        "migrate" => Some("clients have to reconnect, and transient messages may be lost"),
-        "rebuild" => Some("all messages will be lost"),
+        Subcommand::Abandon => Some("the operation can't be resumed afterward"),
+        Subcommand::Credentials => {
+            Some("brokers may restart, and clients may need new credentials")
+        }
+        Subcommand::Migrate => {
+            Some("clients have to reconnect, and transient messages may be lost")
+        }
+        Subcommand::Rebuild => Some("all messages will be lost"),
         _ => None,
     }
 }
@@ -77,15 +80,17 @@ fn operation_risk(snapshot: &Snapshot, command: &Command) -> Option<&'static str
 /// Why a command with no known loss still can't be called harmless.
 fn general_risk(snapshot: &Snapshot, command: &Command, stated: &Risk) -> Option<&'static str> {
     let is_down = snapshot.running().next().is_none();
-    match command.of_mqctl() {
-        Some("init" | "start" | "install" | "upgrade") => None,
+    match command.subcommand() {
+        Some(Subcommand::Init | Subcommand::Start | Subcommand::Install | Subcommand::Upgrade) => {
+            None
+        }
         // There's no client to interrupt, and the rule has already weighed the recovery.
-        Some("recover") if is_down && !stated.is_empty() => None,
-        Some("ctl") => Some("changes the running broker directly"),
-        Some(_) => {
+        Some(Subcommand::Recover) if is_down && !stated.is_empty() => None,
+        Some(Subcommand::Ctl) => Some("changes the running broker directly"),
+        _ if command.is_mqctl() => {
             Some("depends on the plan, which lists any restart or data loss before you confirm")
         }
-        None => Some("takes effect immediately, with no plan to review"),
+        _ => Some("takes effect immediately, with no plan to review"),
     }
 }
 

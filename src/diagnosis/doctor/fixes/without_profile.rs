@@ -4,18 +4,24 @@ use super::dispatch;
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
-use crate::text::mqctl;
+use crate::text::{Subcommand, mqctl};
 
 /// The commands in fixes that apply a profile.
-const DEPLOYS: [&str; 2] = ["install", "upgrade"];
+const DEPLOYS: [Subcommand; 2] = [Subcommand::Install, Subcommand::Upgrade];
 /// The other commands in fixes that need one.
-const NEED_PROFILE: [&str; 5] = ["credentials", "delete", "plan", "rebuild", "scale"];
+const NEED_PROFILE: [Subcommand; 5] = [
+    Subcommand::Credentials,
+    Subcommand::Delete,
+    Subcommand::Plan,
+    Subcommand::Rebuild,
+    Subcommand::Scale,
+];
 
 pub(crate) fn adapt(snapshot: &Snapshot, finding: &mut Finding) {
     let Some(live) = &snapshot.profile.discovered else { return };
 
     // The way to the built-in chart creates the profile that it needs.
-    if finding.fix.runs_any(&["init"]) && finding.fix.runs_any(&["migrate"]) {
+    if finding.fix.runs_any(&[Subcommand::Init]) && finding.fix.runs_any(&[Subcommand::Migrate]) {
         return;
     }
 

@@ -119,7 +119,7 @@ fn blocks_start(layer: Layer, finding: &Finding) -> bool {
     (Layer::Admission..=Layer::Boot).contains(&layer)
         && finding.is_error()
         && finding.fix.changes_something()
-        && !finding.fix.runs_any(&["recover", "force-boot", "rebuild", "backup"])
+        && !finding.fix.runs_recovery()
 }
 
 #[cfg(test)]

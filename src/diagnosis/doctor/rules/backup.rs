@@ -7,6 +7,7 @@ use crate::diagnosis::finding::{Finding, Fix, duration};
 use crate::error::code::ErrorCode;
 use crate::live::state::backup::{BackupJob, BackupRecord, create_command};
 use crate::live::state::lineage::{CurrentData, DataLoss, LossCause};
+use crate::text::Subcommand;
 use crate::text::plurals::count;
 
 /// How many seconds two machines' clocks may differ by.
@@ -94,7 +95,7 @@ fn recent_loss(snapshot: &Snapshot) -> Option<DataLoss> {
 
 fn advises_import(finding: &Finding) -> bool {
     matches!(finding.code, ErrorCode::VolumeReplaced | ErrorCode::DataLost)
-        && finding.fix.runs_any(&["definitions"])
+        && finding.fix.runs_any(&[Subcommand::Definitions])
 }
 
 /// The last backup, if it predates the boot during which RabbitMQ discarded a damaged file.

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::doctor::fixes::{self, COOKIE_FILE, Change};
-use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, IN_SECRET, Snapshot, boot_failure};
+use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, CookieSource, Snapshot, boot_failure};
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::diagnosis::outage::evidence::last_run;
 use crate::error::code::ErrorCode;
@@ -37,7 +37,7 @@ pub(super) fn mismatch(snapshot: &Snapshot) -> Option<Finding> {
     let is_in_secret = snapshot
         .cookies
         .iter()
-        .any(|(place, stored)| *place == IN_SECRET && stored.is(right_cookie));
+        .any(|(place, stored)| *place == CookieSource::Secret && stored.is(right_cookie));
     let fix = if is_in_secret {
         Fix::delete_pods(&snapshot.target, &[], &[pods[0]])
     } else {
@@ -191,7 +191,7 @@ pub(super) fn file_changed(snapshot: &Snapshot) -> Option<Finding> {
 
     let mut others: Vec<(String, Fingerprint)> = Vec::new();
     for (place, cookie) in &snapshot.cookies {
-        others.push(((*place).to_owned(), cookie.clone()));
+        others.push((place.to_string(), cookie.clone()));
     }
     for broker in snapshot.running() {
         let file = broker.probe.answer.as_ref().and_then(|answer| answer.cookie_file.as_deref());

@@ -8,6 +8,7 @@ use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::health;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::pod_of;
+use crate::text::Subcommand;
 
 /// The verdict's problems with these codes.
 pub(super) fn problems(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding> {
@@ -21,8 +22,9 @@ pub(super) fn problems(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding>
 
     // Without a profile, the Service may well be declared the way it is.
     if snapshot.profile.unmanaged().is_some() {
-        let is_patch =
-            |it: &&mut Finding| it.code == ErrorCode::NoEndpoints && !it.fix.runs_any(&["upgrade"]);
+        let is_patch = |it: &&mut Finding| {
+            it.code == ErrorCode::NoEndpoints && !it.fix.runs_any(&[Subcommand::Upgrade])
+        };
         for finding in findings.iter_mut().filter(is_patch) {
             finding.fix.notes = vec![fixes::CHANGE_SERVICE_AT_SOURCE.to_owned()];
         }

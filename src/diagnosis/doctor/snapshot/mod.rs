@@ -53,8 +53,16 @@ mod way_back;
 /// How many seconds a running broker may take to become ready. Some charts wait up to ten minutes
 /// before the first readiness probe.
 const MAX_PROBE_DELAY: i64 = 660;
-/// The entry in [`Snapshot::cookies`] that a new pod gets its Erlang cookie from.
-pub(crate) const IN_SECRET: &str = "mqctl's Secret";
+
+/// Where an Erlang cookie is stored outside the brokers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+pub enum CookieSource {
+    /// A new pod gets its cookie from here.
+    #[strum(to_string = "mqctl's Secret")]
+    Secret,
+    #[strum(to_string = "the profile")]
+    Profile,
+}
 
 /// The responses from Helm, kubectl and the brokers that a snapshot is built from.
 pub struct SnapshotInput {
@@ -112,7 +120,7 @@ pub struct Snapshot {
     /// The first user's password is its own name or a well-known default.
     pub has_weak_password: bool,
     /// The location and fingerprint of each Erlang cookie stored outside the brokers.
-    pub cookies: Vec<(&'static str, Fingerprint)>,
+    pub cookies: Vec<(CookieSource, Fingerprint)>,
 }
 
 /// A broker and its pod.
@@ -598,13 +606,15 @@ fn stored_cookies(
     profile: &Profile,
     cluster: &ClusterState,
     local: &SecretStore,
-) -> Vec<(&'static str, Fingerprint)> {
+) -> Vec<(CookieSource, Fingerprint)> {
     if profile.unmanaged().is_some() {
         return Vec::new();
     }
 
     let mut cookies = Vec::new();
-    for (place, secrets) in [(IN_SECRET, cluster.secret.as_ref()), ("the profile", Some(local))] {
+    for (place, secrets) in
+        [(CookieSource::Secret, cluster.secret.as_ref()), (CookieSource::Profile, Some(local))]
+    {
         if let Some(cookie) = fingerprint(secrets, SecretKind::ErlangCookie) {
             cookies.push((place, cookie));
         }
