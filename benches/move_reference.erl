@@ -1,4 +1,5 @@
-%% The part of benches/move that runs in the broker: fills a queue, and prints the seconds in which a shovel empties it.
+%% The part of benches/move that runs in the broker: fills a queue, and prints the seconds in which
+%% a shovel empties it.
 -module(move_reference).
 
 -export([run/4]).
@@ -6,14 +7,17 @@
 
 run(Prefix, Type, Count, Bytes) ->
     [First, Second | _] =
-        [ element(2, rabbit_amqqueue:declare(Name, true, false, [{<<"x-queue-type">>, longstr, Type}], none, <<"bench">>))
+        [ element(2,
+                  rabbit_amqqueue:declare(
+                    Name, true, false, [{<<"x-queue-type">>, longstr, Type}], none, <<"bench">>))
           || Number <- "1234", Name <- [rabbit_misc:r(<<"/">>, queue, <<Prefix/binary, Number>>)] ],
     AwaitFull = fun Await(Queue) ->
                         timer:sleep(50),
                         element(2, rabbit_amqqueue:stat(Queue)) >= Count orelse Await(Queue)
                 end,
 
-    Content = rabbit_basic:build_content(rabbit_basic:properties([{delivery_mode, 2}]), binary:copy(<<"x">>, Bytes)),
+    Content = rabbit_basic:build_content(rabbit_basic:properties([{delivery_mode, 2}]),
+                                         binary:copy(<<"x">>, Bytes)),
     {ok, Message} = mc_amqpl:message(rabbit_misc:r(<<"/">>, exchange, <<>>), <<"key">>, Content),
 
     %% Without the pause and the smaller prefetch, large messages would raise a memory alarm.

@@ -20,17 +20,23 @@ repair("queue-log", Dir) ->
 repair("metadata-log", Dir) ->
     cut_logs(files("coordination/*/*.wal", Dir), Dir);
 repair("segment", Dir) ->
-    [ set_aside(File, Dir) || File <- files("{quorum,coordination}/*/*/*.segment", Dir), first_bytes(File) =/= <<"RASG">> ];
+    [ set_aside(File, Dir)
+      || File <- files("{quorum,coordination}/*/*/*.segment", Dir),
+         first_bytes(File) =/= <<"RASG">> ];
 repair("queue-index", Dir) ->
     %% A queue's journal refers to its segments, so all of its files have to move together.
-    Damaged = [ File || File <- files("msg_stores/vhosts/*/queues/*/*.idx", Dir), not is_queue_index(File) ],
+    Damaged = [ File
+                || File <- files("msg_stores/vhosts/*/queues/*/*.idx", Dir),
+                   not is_queue_index(File) ],
     [ set_aside(Queue, Dir) || Queue <- lists:usort(lists:map(fun filename:dirname/1, Damaged)) ];
 repair("metadata-config", Dir) ->
     [ write_metadata_config(Names, Dir) || Names <- files("coordination/*/names.dets", Dir) ];
 repair("hints", Dir) ->
-    Tables = files("{quorum,coordination}/*/meta.dets", Dir) ++ files("msg_stores/vhosts/*/recovery.dets", Dir),
+    Tables = files("{quorum,coordination}/*/meta.dets", Dir) ++
+        files("msg_stores/vhosts/*/recovery.dets", Dir),
     [ set_aside(File, Dir) || File <- Tables, not is_table(File) ],
-    [ rebuild_names(File, Dir) || File <- files("{quorum,coordination}/*/names.dets", Dir), not is_table(File) ];
+    [ rebuild_names(File, Dir)
+      || File <- files("{quorum,coordination}/*/names.dets", Dir), not is_table(File) ];
 repair("member-list", Dir) ->
     %% RabbitMQ regenerates both lists from the Mnesia schema, but only if both are missing.
     Lists = files("{cluster_nodes.config,nodes_running_at_shutdown}", Dir),
@@ -65,7 +71,8 @@ cut(File, Bytes, Dir) ->
     ok = file:sync(Log).
 
 
-%% The length of a write-ahead log up to its first damaged record, or `all`. A log may be larger than the pod's memory.
+%% The length of a write-ahead log up to its first damaged record, or `all`. A log may be larger
+%% than the pod's memory.
 %% Source: rabbitmq/ra, `ra_log_wal`.
 intact_bytes(File) ->
     {ok, Log} = file:open(File, [read, raw, binary]),
@@ -88,7 +95,8 @@ check_records(Log, Offset, FileBytes) ->
 %% A writer's first record starts with its name, and later ones with a short reference.
 read_record(Log, Offset, FileBytes) ->
     case file:pread(Log, Offset, 5) of
-        {ok, <<_:1, 0:1, _:22, NameBytes:16>>} -> read_entry(Log, Offset + 5 + NameBytes, FileBytes);
+        {ok, <<_:1, 0:1, _:22, NameBytes:16>>} ->
+            read_entry(Log, Offset + 5 + NameBytes, FileBytes);
         {ok, <<_:1, 1:1, _:38>>} -> read_entry(Log, Offset + 3, FileBytes);
         _ -> incomplete
     end.
@@ -96,7 +104,9 @@ read_record(Log, Offset, FileBytes) ->
 
 read_entry(Log, Offset, FileBytes) ->
     case file:pread(Log, Offset, 8) of
-        {ok, <<Checksum:32, DataBytes:32>>} when DataBytes > 0, Offset + 24 + DataBytes =< FileBytes ->
+        {ok, <<Checksum:32, DataBytes:32>>} when DataBytes > 0,
+                                                 Offset + 24 +
+                                                 DataBytes =< FileBytes ->
             {ok, IndexTermAndData} = file:pread(Log, Offset + 8, 16 + DataBytes),
             case Checksum =:= 0 orelse Checksum =:= erlang:adler32(IndexTermAndData) of
                 true -> {intact, Offset + 24 + DataBytes};
@@ -107,13 +117,16 @@ read_entry(Log, Offset, FileBytes) ->
     end.
 
 
-%% Each message is published, and may then be delivered and acknowledged. Source: RabbitMQ 3, `rabbit_queue_index`.
+%% Each message is published, and may then be delivered and acknowledged. Source: RabbitMQ 3,
+%% `rabbit_queue_index`.
 is_queue_index(File) ->
     {ok, Records} = file:read_file(File),
     has_valid_records(Records, #{}).
 
 
-has_valid_records(<<1:1, _Persistent:1, Number:14, _:28/binary, Bytes:32, _:Bytes/binary, Rest/binary>>, StepsLeft) ->
+has_valid_records(<<1:1, _Persistent:1, Number:14, _:28/binary, Bytes:32, _:Bytes/binary,
+                    Rest/binary>>,
+                  StepsLeft) ->
     has_valid_records(Rest, StepsLeft#{Number => 2});
 has_valid_records(<<1:1, _:15, Incomplete/binary>>, StepsLeft) ->
     has_valid_records(Incomplete, StepsLeft);
@@ -138,7 +151,8 @@ write_metadata_config(Names, Dir) ->
                friendly_name => "RabbitMQ metadata store",
                initial_members => [],
                log_init_args => #{uid => Id},
-               machine => {module, khepri_machine, #{store_id => rabbitmq_metadata, member => Member}}
+               machine =>
+                   {module, khepri_machine, #{store_id => rabbitmq_metadata, member => Member}}
               },
     File = filename:join([filename:dirname(Names), binary_to_list(Id), "config"]),
     has_one_term(File) orelse replace(File, io_lib:format("~p.~n", [Config]), Dir).
@@ -150,11 +164,12 @@ certain_flags(Dir) ->
     Modules = string:lexemes(os:cmd("find / -xdev -name 'rabbit*_ff.beam' 2>/dev/null"), "\n"),
     Modules =/= [] orelse error(no_feature_flags_in_image),
 
-    Required = [ Name
-                 || Module <- Modules,
-                    {ok, {_, [{attributes, Attributes}]}} <- [beam_lib:chunks(Module, [attributes])],
-                    {rabbit_feature_flag, Flags} <- Attributes,
-                    {Name, #{stability := required}} <- Flags ],
+    Required =
+        [ Name
+          || Module <- Modules,
+             {ok, {_, [{attributes, Attributes}]}} <- [beam_lib:chunks(Module, [attributes])],
+             {rabbit_feature_flag, Flags} <- Attributes,
+             {Name, #{stability := required}} <- Flags ],
     UsesMnesia = filelib:is_file(filename:join(Dir, "schema.DAT")),
     lists:usort(Required ++ [ khepri_db || not UsesMnesia ]).
 
@@ -176,12 +191,14 @@ first_bytes(File) ->
 %% The table maps each Raft member to its directory, and each directory's config records the
 %% member's name. If two share a name, the newer one wins. Source: rabbitmq/ra, `ra_directory`.
 rebuild_names(File, Dir) ->
-    Configs = lists:sort([ {filelib:last_modified(Config), Config} || Config <- files("*/config", filename:dirname(File)) ]),
+    Configs = lists:sort([ {filelib:last_modified(Config), Config}
+                           || Config <- files("*/config", filename:dirname(File)) ]),
     New = filename:join(filename:dirname(Dir), "mqctl-repaired-names"),
     file:delete(New),
 
     {ok, Table} = dets:open_file(names, [{file, New}]),
-    [ ok = dets:insert(Table, {Name, Id}) || {_, Config} <- Configs, {ok, [#{id := {Name, _}, uid := Id}]} <- [file:consult(Config)] ],
+    [ ok = dets:insert(Table, {Name, Id})
+      || {_, Config} <- Configs, {ok, [#{id := {Name, _}, uid := Id}]} <- [file:consult(Config)] ],
     ok = dets:close(Table),
 
     {ok, _} = file:copy(File, copy_of(File, Dir)),
@@ -223,6 +240,7 @@ replace(File, Content, Dir) ->
 copy_of(File, Dir) ->
     Base = filename:dirname(Dir),
     Time = integer_to_list(erlang:system_time(second)),
-    Copy = filename:join([Base, "mqctl-copy-of-damaged-files", Time, string:prefix(File, Base ++ "/")]),
+    Copy = filename:join(
+             [Base, "mqctl-copy-of-damaged-files", Time, string:prefix(File, Base ++ "/")]),
     ok = filelib:ensure_dir(Copy),
     Copy.

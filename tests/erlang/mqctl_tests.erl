@@ -1,4 +1,5 @@
-%% Tests the logic that needs no broker. Each call goes through the interpreter, as it does in a broker.
+%% Tests the logic that needs no broker. Each call goes through the interpreter, as it does in a
+%% broker.
 -module(mqctl_tests).
 
 -include_lib("eunit/include/eunit.hrl").
@@ -29,19 +30,22 @@ call(Function, Arguments) ->
 modules_use_nothing_that_the_interpreter_lacks_test() ->
     ?assertNotEqual([], sources()),
     Unsupported = "^[^%\n]*([?][A-Z]|-record|-include|fun (mqctl_\\w+:)?\\w+/[0-9])",
-    [ ?assertEqual(nomatch, re:run(Text, Unsupported, [multiline, {capture, first, list}])) || Text <- sources() ].
+    [ ?assertEqual(nomatch, re:run(Text, Unsupported, [multiline, {capture, first, list}]))
+      || Text <- sources() ].
 
 
 a_local_call_stays_in_its_module_test() ->
-    Call = mqctl_interpreter:load(<<"-module(mqctl_a). run() -> {name(), mqctl_b:run()}. name() -> a.\n"
-                                    "-module(mqctl_b). run() -> (fun() -> name() end)(). name() -> b.\n">>),
+    Call = mqctl_interpreter:load(
+             <<"-module(mqctl_a). run() -> {name(), mqctl_b:run()}. name() -> a.\n"
+               "-module(mqctl_b). run() -> (fun() -> name() end)(). name() -> b.\n">>),
     ?assertEqual({a, b}, Call('mqctl_a:run', [])).
 
 
 a_message_that_arrives_during_a_count_has_its_expiry_test() ->
     {ok, Source} = file:read_file("src/rabbitmq/erlang/mqctl_backup.erl"),
 
-    %% These replace the functions that ask the broker. The queue is empty at first, and then has one message.
+    %% These replace the functions that ask the broker. The queue is empty at first, and then has
+    %% one message.
     Stubs = ["members(_, _) -> [node()].\n",
              "is_temporary(_) -> false.\n",
              "messages(_, _) -> #{messages => 1}.\n",
@@ -55,7 +59,8 @@ a_message_that_arrives_during_a_count_has_its_expiry_test() ->
              "first_message(_) -> 5000.\n"],
     Call = mqctl_interpreter:load(iolist_to_binary([Source, Stubs])),
 
-    ?assertMatch(#{messages := 1, firstExpiry := 5000}, Call('mqctl_backup:count_queue', [queue, #{}])).
+    ?assertMatch(#{messages := 1, firstExpiry := 5000},
+                 Call('mqctl_backup:count_queue', [queue, #{}])).
 
 
 an_origin_counts_only_with_its_dead_letter_exchange_test() ->
@@ -68,11 +73,18 @@ an_origin_counts_only_with_its_dead_letter_exchange_test() ->
 topic_patterns_match_as_in_an_exchange_test() ->
     Matches = fun(Pattern) -> call('mqctl_dead_letters:matches_topic', [Pattern, <<"a.b.c">>]) end,
     Matching = [<<"#">>, <<"a.#">>, <<"*.b.*">>, <<"#.a.b.#.c.#">>],
-    ?assertEqual(Matching, lists:filter(Matches, Matching ++ [<<>>, <<"*">>, <<"a.*">>, <<"#.b">>, <<"a.b.c.*">>])).
+    ?assertEqual(Matching,
+                 lists:filter(Matches,
+                              Matching ++ [<<>>, <<"*">>, <<"a.*">>, <<"#.b">>, <<"a.b.c.*">>])).
 
 
 names_of_any_bytes_come_back_unchanged_test() ->
-    Names = [<<"orders">>, <<"Grüße"/utf8>>, <<"caf", 233>>, <<255, 0, 128>>, <<16#10FEE9/utf8>>, <<233>>],
+    Names = [<<"orders">>,
+             <<"Grüße"/utf8>>,
+             <<"caf", 233>>,
+             <<255, 0, 128>>,
+             <<16#10FEE9/utf8>>,
+             <<233>>],
     Texts = [ call('mqctl_text:from_bytes', [Name]) || Name <- Names ],
     ?assertEqual(Texts, [ unicode:characters_to_binary(Text) || Text <- Texts ]),
     ?assertEqual(Names, [ call('mqctl_text:to_bytes', [Text]) || Text <- Texts ]),
@@ -87,13 +99,15 @@ a_zero_byte_reaches_no_command_line_test() ->
 
 deep_headers_are_cut_test() ->
     Nest = fun(_, Inner) -> [{<<"h">>, table, Inner}] end,
-    {Headers, _} = call('mqctl_message:field_to_json', [table, lists:foldl(Nest, [], lists:seq(1, 200)), 2, 1000]),
+    {Headers, _} = call('mqctl_message:field_to_json',
+                        [table, lists:foldl(Nest, [], lists:seq(1, 200)), 2, 1000]),
     ?assertEqual(#{<<"h">> => #{<<"h">> => <<"...">>}}, Headers).
 
 
 large_headers_are_truncated_and_hide_no_small_ones_test() ->
     Small = {<<"tenant">>, longstr, <<"shop">>},
-    Large = [{longstr, binary:copy(<<255, 1>>, 60000)}, {array, lists:duplicate(100000, {void, undefined})}],
+    Large = [{longstr, binary:copy(<<255, 1>>, 60000)},
+             {array, lists:duplicate(100000, {void, undefined})}],
     [ begin
           Json = call('mqctl_message:headers_to_json', [[{<<"a">>, Type, Value}, Small], 1000]),
           ?assertMatch(#{<<"a">> := _, <<"tenant">> := <<"shop">>}, Json),
@@ -111,7 +125,8 @@ long_text_is_truncated_and_stays_distinct_test() ->
 an_exception_tells_no_values_test() ->
     Stack = [{erl_eval, expr, 3, []}, {rabbit_users, add, [<<"secret">>], []}],
     Reason = {badmatch, {error, {no_such_user, <<"secret">>}}},
-    ?assertEqual(<<"no_such_user in rabbit_users:add">>, call('mqctl_errors:describe', [error, Reason, Stack])),
+    ?assertEqual(<<"no_such_user in rabbit_users:add">>,
+                 call('mqctl_errors:describe', [error, Reason, Stack])),
     ?assertEqual(<<"unknown reason">>, call('mqctl_errors:describe', [exit, <<"secret">>, []])).
 
 
@@ -127,7 +142,8 @@ retries_until_the_attempt_succeeds_test() ->
 
 
 a_queue_is_impaired_without_its_leader_or_a_member_test() ->
-    IsImpaired = fun(Size, Roles, Brokers) -> call('mqctl_queues:is_impaired', [{Size, Roles}, Brokers]) end,
+    IsImpaired =
+        fun(Size, Roles, Brokers) -> call('mqctl_queues:is_impaired', [{Size, Roles}, Brokers]) end,
     ?assertNot(IsImpaired(3, [{a, leader}, {b, follower}, {c, follower}], 3)),
     ?assertNot(IsImpaired(3, [{a, leader}], 1)),
     ?assert(IsImpaired(3, [{a, leader}], 3)),
@@ -151,7 +167,12 @@ reads_the_keys_of_advanced_config_test() ->
 
 
 effective_settings_reveal_no_text_test() ->
-    Secrets = [{a, "canary"}, {b, <<"canary">>}, {c, {user, "canary"}}, {d, #{<<"canary">> => 1}}, {e, [$c, "anary"]}, {password, 1234}],
+    Secrets = [{a, "canary"},
+               {b, <<"canary">>},
+               {c, {user, "canary"}},
+               {d, #{<<"canary">> => 1}},
+               {e, [$c, "anary"]},
+               {password, 1234}],
     Settings = call('mqctl_effective:settings', [Secrets, <<"salt">>]),
     ?assertEqual([ [digest] || _ <- Secrets ], lists:map(fun maps:keys/1, maps:values(Settings))),
     ?assertNotEqual(Settings, call('mqctl_effective:settings', [Secrets, <<"pepper">>])).
@@ -159,23 +180,28 @@ effective_settings_reveal_no_text_test() ->
 
 effective_settings_differ_only_in_meaning_test() ->
     Read = fun(Key, Value) -> call('mqctl_effective:settings', [[{Key, Value}], <<"salt">>]) end,
-    ?assertEqual(Read(tls, [{keyfile, "/a"}, {versions, [a, b]}]), Read(tls, [{versions, [b, a]}, {keyfile, "/b"}])),
-    ?assertEqual(Read(default_queue_type, <<"quorum">>), Read(default_queue_type, rabbit_quorum_queue)),
+    ?assertEqual(Read(tls, [{keyfile, "/a"}, {versions, [a, b]}]),
+                 Read(tls, [{versions, [b, a]}, {keyfile, "/b"}])),
+    ?assertEqual(Read(default_queue_type, <<"quorum">>),
+                 Read(default_queue_type, rabbit_quorum_queue)),
     ?assertEqual(#{}, Read(advertised_host, undefined)),
     ?assertNotEqual(Read(path_prefix, "/a"), Read(path_prefix, "/b")),
-    ?assertNotEqual(Read(cacertfile, filename:absname("README.md")), Read(cacertfile, filename:absname("Cargo.toml"))),
+    ?assertNotEqual(Read(cacertfile, filename:absname("README.md")),
+                    Read(cacertfile, filename:absname("Cargo.toml"))),
     ?assertNotEqual(Read(auth_backends, [ldap, internal]), Read(auth_backends, [internal, ldap])).
 
 
 the_cache_stands_for_its_backend_test() ->
     Backends = [{ldap, internal}, rabbit_auth_backend_cache],
-    ?assertEqual([ldap, http], call('mqctl_credentials:password_backends', [Backends, {http, internal}])).
+    ?assertEqual([ldap, http],
+                 call('mqctl_credentials:password_backends', [Backends, {http, internal}])).
 
 
 null_selects_every_client_test() ->
     IsSelected = fun(User, Vhost) ->
                          Filter = #{<<"user">> => User, <<"vhost">> => Vhost},
-                         call('mqctl_clients:is_selected', [#{user => <<"shop">>, vhost => <<"/">>}, Filter])
+                         call('mqctl_clients:is_selected',
+                              [#{user => <<"shop">>, vhost => <<"/">>}, Filter])
                  end,
     ?assert(IsSelected(null, <<"/">>)),
     ?assert(IsSelected(<<"shop">>, null)),
@@ -187,7 +213,8 @@ the_ordinal_ends_the_name_of_the_pod_test() ->
 
 
 limited(Work, Limits) ->
-    Usual = #{kind => read, seconds => 4, bytes => 32 bsl 20, lifeline => list_to_integer(os:getpid())},
+    Usual =
+        #{kind => read, seconds => 4, bytes => 32 bsl 20, lifeline => list_to_integer(os:getpid())},
     call('mqctl_limits:run', [Work, maps:merge(Usual, Limits)]).
 
 
@@ -201,13 +228,19 @@ hold(Term) ->
 a_read_cannot_fill_the_memory_test_() ->
     Heap = fun() -> hold(lists:seq(1, 3000000)) end,
     Binaries = fun() -> hold([ binary:copy(<<0>>, 1 bsl 20) || _ <- lists:seq(1, 40) ]) end,
-    Children = fun() -> hold([ spawn(fun() -> hold(binary:copy(<<0>>, 10 bsl 20)) end) || _ <- lists:seq(1, 4) ]) end,
-    Failure = {failed, <<"stopped to protect the broker: the request needed more than 32Mi of memory">>},
-    [ {timeout, 40, ?_assertEqual(Failure, limited(Work, #{seconds => 30}))} || Work <- [Heap, Binaries, Children] ].
+    Children = fun() ->
+                       hold([ spawn(fun() -> hold(binary:copy(<<0>>, 10 bsl 20)) end)
+                              || _ <- lists:seq(1, 4) ])
+               end,
+    Failure =
+        {failed, <<"stopped to protect the broker: the request needed more than 32Mi of memory">>},
+    [ {timeout, 40, ?_assertEqual(Failure, limited(Work, #{seconds => 30}))}
+      || Work <- [Heap, Binaries, Children] ].
 
 
 a_read_cannot_outgrow_its_limit_between_two_checks_test() ->
-    ?assertMatch({failed, <<"stopped to protect", _/binary>>}, limited(fun() -> length(lists:seq(1, 1000000)) end, #{bytes => 6 bsl 20})).
+    ?assertMatch({failed, <<"stopped to protect", _/binary>>},
+                 limited(fun() -> length(lists:seq(1, 1000000)) end, #{bytes => 6 bsl 20})).
 
 
 cached_files_count_as_free_memory_test() ->
@@ -219,8 +252,10 @@ cached_files_count_as_free_memory_test() ->
                    ok = file:del_dir_r(Root),
                    Bytes
            end,
-    V1 = [{"memory/memory.usage_in_bytes", "900\n"}, {"memory/memory.stat", "active_file 7\ntotal_active_file 20\ntotal_inactive_file 3\n"}],
-    V2 = [{"memory.current", "900\n"}, {"memory.stat", "anon 800\nshmem 50\nactive_file 20\ninactive_file 3\n"}],
+    V1 = [{"memory/memory.usage_in_bytes", "900\n"},
+          {"memory/memory.stat", "active_file 7\ntotal_active_file 20\ntotal_inactive_file 3\n"}],
+    V2 = [{"memory.current", "900\n"},
+          {"memory.stat", "anon 800\nshmem 50\nactive_file 20\ninactive_file 3\n"}],
     ?assertEqual(123, Free([{"memory/memory.limit_in_bytes", "1000\n"} | V1])),
     ?assertEqual(123, Free([{"memory.max", "1000\n"} | V2])),
     ?assertEqual(unknown, Free([{"memory/memory.limit_in_bytes", "9223372036854771712\n"} | V1])),
@@ -234,8 +269,12 @@ binaries_that_the_broker_had_before_do_not_count_test() ->
 
 a_read_ends_at_its_time_limit_with_all_its_processes_test() ->
     Test = self(),
-    Work = fun() -> spawn(fun() -> Test ! {grandchild, spawn(timer, sleep, [infinity])} end), hold(ok) end,
-    ?assertMatch({failed, <<"stopped to protect the broker: the request took", _/binary>>}, limited(Work, #{seconds => 0.5})),
+    Work = fun() ->
+                   spawn(fun() -> Test ! {grandchild, spawn(timer, sleep, [infinity])} end),
+                   hold(ok)
+           end,
+    ?assertMatch({failed, <<"stopped to protect the broker: the request took", _/binary>>},
+                 limited(Work, #{seconds => 0.5})),
     receive
         {grandchild, Pid} -> ?assertNot(is_process_alive(Pid))
     end.
@@ -251,8 +290,13 @@ a_read_ends_with_its_lifeline_and_no_call_begins_without_one_test() ->
 
 a_change_stops_only_at_a_safe_point_test() ->
     Test = self(),
-    Work = fun() -> timer:sleep(1000), Test ! reached_safe_point, call('mqctl_limits:safe_point', []) end,
-    ?assertMatch({failed, <<"stopped to protect", _/binary>>}, limited(Work, #{kind => change, seconds => 0})),
+    Work = fun() ->
+                   timer:sleep(1000),
+                   Test ! reached_safe_point,
+                   call('mqctl_limits:safe_point', [])
+           end,
+    ?assertMatch({failed, <<"stopped to protect", _/binary>>},
+                 limited(Work, #{kind => change, seconds => 0})),
     ?assertEqual(ok, receive reached_safe_point -> ok after 0 -> killed end).
 
 
@@ -291,43 +335,60 @@ no_catch_can_hide_a_missing_function_test_() ->
 
 
 a_missing_function_is_never_tolerated_test() ->
-    Attempt = fun(Read) -> call('mqctl_errors:attempt', [fun() -> call('mqctl_errors:or_null', [Read]) end]) end,
+    Attempt = fun(Read) ->
+                      call('mqctl_errors:attempt',
+                           [fun() -> call('mqctl_errors:or_null', [Read]) end])
+              end,
     Failure = {failed, <<"this RabbitMQ version lacks the internal function `rabbit:gone/1`">>},
     ?assertEqual(Failure, Attempt(fun() -> rabbit:gone(<<"secret">>) end)),
-    ?assertEqual(Failure, Attempt(fun() -> erpc:call(node(), rabbit, gone, [<<"secret">>], 1000) end)),
+    ?assertEqual(Failure,
+                 Attempt(fun() -> erpc:call(node(), rabbit, gone, [<<"secret">>], 1000) end)),
     ?assertEqual({ok, null}, Attempt(fun() -> exit(timeout) end)).
 
 
 a_missing_function_costs_one_fact_test() ->
-    Facts = #{alarms => call('mqctl_errors:optional', [alarms, fun rabbit:alarms/0, null]), uptime => 1},
+    Facts = #{
+              alarms => call('mqctl_errors:optional', [alarms, fun rabbit:alarms/0, null]),
+              uptime =>
+                  1
+             },
     Reason = <<"this RabbitMQ version lacks the internal function `rabbit:alarms/0`">>,
-    ?assertEqual(#{alarms => null, uptime => 1, unavailable => #{alarms => Reason}}, call('mqctl_errors:with_unavailable', [Facts])).
+    ?assertEqual(#{alarms => null, uptime => 1, unavailable => #{alarms => Reason}},
+                 call('mqctl_errors:with_unavailable', [Facts])).
 
 
 unused_databases_test() ->
     Volume = filename:absname(<<"target/erlang/volume">>),
-    Copies = ["mnesia/mqctl-copy-of-mq-0.1/rabbit@a", "mnesia/rabbit@a-upgrade-backup", ".snapshot/daily/rabbit@a"],
+    Copies = ["mnesia/mqctl-copy-of-mq-0.1/rabbit@a", "mnesia/rabbit@a-upgrade-backup",
+              ".snapshot/daily/rabbit@a"],
     [ ok = filelib:ensure_dir(filename:join([Volume, Dir, "msg_stores", "file"]))
-      || Dir <- ["mnesia/rabbit@a", "mnesia/rabbit@b", "rabbit@c", "old/mnesia/rabbit@d" | Copies] ],
+      || Dir <- ["mnesia/rabbit@a", "mnesia/rabbit@b", "rabbit@c",
+                 "old/mnesia/rabbit@d" | Copies] ],
 
     Places = fun(Own, Mount) ->
-                     Found = call('mqctl_unused:databases', [filename:join(Volume, Own), [<<"/">>, Mount]]),
-                     lists:sort([ {binary:last(Path), Place} || #{path := Path, place := Place} <- Found ])
+                     Found = call('mqctl_unused:databases',
+                                  [filename:join(Volume, Own), [<<"/">>, Mount]]),
+                     lists:sort([ {binary:last(Path), Place}
+                                  || #{path := Path, place := Place} <- Found ])
              end,
-    ?assertEqual([{$b, beside}, {$c, otherLayout}, {$d, elsewhere}], Places("mnesia/rabbit@a", Volume)),
-    ?assertEqual([{$a, otherLayout}, {$b, otherLayout}, {$d, elsewhere}], Places("rabbit@c", Volume)),
+    ?assertEqual([{$b, beside}, {$c, otherLayout}, {$d, elsewhere}],
+                 Places("mnesia/rabbit@a", Volume)),
+    ?assertEqual([{$a, otherLayout}, {$b, otherLayout}, {$d, elsewhere}],
+                 Places("rabbit@c", Volume)),
     ?assertEqual([{$b, beside}], Places("mnesia/rabbit@a", filename:join(Volume, "mnesia"))).
 
 
 %% Loads some modules, followed by functions that replace those of the last one.
 with_stubs(Modules, Stubs) ->
-    Sources = [ element(2, file:read_file(["src/rabbitmq/erlang/", Module, ".erl"])) || Module <- Modules ],
+    Sources = [ element(2, file:read_file(["src/rabbitmq/erlang/", Module, ".erl"]))
+                || Module <- Modules ],
     mqctl_interpreter:load(iolist_to_binary([Sources, Stubs])).
 
 
 unreadable_queue_sizes_are_kept_test() ->
     Stubs = ["current_sizes() -> [{queue, 5}].\n",
-             "on_sizes_file(_, read_file, _) -> get(file); on_sizes_file(_, Change, _) -> put(changes, get(changes) ++ [Change]).\n",
+             "on_sizes_file(_, read_file, _) -> get(file); "
+             "on_sizes_file(_, Change, _) -> put(changes, get(changes) ++ [Change]).\n",
              "-module(mqctl_queues).\n",
              "names(_) -> [vhost, orders].\n",
              "declared_size(_) -> 3.\n"],

@@ -8,8 +8,12 @@
 %% Prints one `{Module, Function, Arity}.` per line.
 -spec print_calls() -> ok.
 print_calls() ->
-    Calls = lists:usort([ Call || File <- filelib:wildcard("src/**/*.erl"), Call <- calls(functions(File)) ]),
-    io:put_chars([ io_lib:format("~w.~n", [Call]) || {Module, _, _} = Call <- Calls, not lists:prefix("mqctl_", atom_to_list(Module)) ]).
+    Calls = lists:usort([ Call
+                          || File <- filelib:wildcard("src/**/*.erl"),
+                             Call <- calls(functions(File)) ]),
+    io:put_chars([ io_lib:format("~w.~n", [Call])
+                   || {Module, _, _} = Call <- Calls,
+                      not lists:prefix("mqctl_", atom_to_list(Module)) ]).
 
 
 %% The places that discard every error of code that may call RabbitMQ.
@@ -24,7 +28,10 @@ blanket_catches() ->
 silenced({'catch', _, Body}) ->
     Body;
 silenced({'try', _, Body, _, Handlers, _}) ->
-    [ Body || {clause, _, [{tuple, _, [{_, _, Class}, {var, _, '_'}, _]}], _, _} <- Handlers, Class =/= exit, Class =/= throw ];
+    [ Body
+      || {clause, _, [{tuple, _, [{_, _, Class}, {var, _, '_'}, _]}], _, _} <- Handlers,
+         Class =/= exit,
+         Class =/= throw ];
 silenced(_) ->
     [].
 
@@ -59,13 +66,16 @@ calls(Code) ->
 %% By convention, code that picks a function of `amqqueue` at run time passes its name to `Column`.
 queue_getters(Terms) ->
     [ {amqqueue, Name, 1}
-      || {function, {atom, _, amqqueue}, {var, _, _}, _} <- Terms, {call, _, {var, _, 'Column'}, [{atom, _, Name}]} <- Terms ].
+      || {function, {atom, _, amqqueue}, {var, _, _}, _} <- Terms,
+         {call, _, {var, _, 'Column'}, [{atom, _, Name}]} <- Terms ].
 
 
 called({'fun', _, {function, {atom, _, Module}, {atom, _, Name}, {integer, _, Arity}}}) ->
     [{Module, Name, Arity}];
 called({call, _, {remote, _, {atom, _, Module}, {atom, _, Name}}, Arguments}) ->
-    [{Module, Name, length(Arguments)} | [ Call || Module =:= erpc orelse Module =:= rpc, Call <- applied(Arguments) ]];
+    [{Module, Name, length(Arguments)} | [ Call
+                                           || Module =:= erpc orelse Module =:= rpc,
+                                              Call <- applied(Arguments) ]];
 %% By convention, `ask` wraps `erpc:call`.
 called({call, _, {atom, _, Name}, Arguments}) when Name =:= ask; Name =:= spawn; Name =:= apply ->
     applied(Arguments);

@@ -12,10 +12,12 @@
 
 
 stale_metadata_never_wins_test_() ->
-    Check = fun(Members, Returns) ->
-                    [ ?assertEqual({Brokers, false}, {Brokers, is_stale(winner(Brokers, let_through(Brokers)), Brokers)})
-                      || Outage <- outages(Members, Returns), Brokers <- [Outage, compacted(Outage)] ]
-            end,
+    Check =
+        fun(Members, Returns) ->
+                [ ?assertEqual({Brokers, false},
+                               {Brokers, is_stale(winner(Brokers, let_through(Brokers)), Brokers)})
+                  || Outage <- outages(Members, Returns), Brokers <- [Outage, compacted(Outage)] ]
+        end,
     {timeout, 300, fun() -> Check(?THREE, 2), Check(?FIVE, 0) end}.
 
 
@@ -28,13 +30,21 @@ brokers_only_wait_if_they_would_lose_something_test() ->
 
 
 only_three_or_more_brokers_need_the_gate_test() ->
-    Losses = fun(Members) -> [ Brokers || Brokers <- outages(Members, 2), is_stale(winner(Brokers, Members), Brokers) ] end,
+    Losses = fun(Members) ->
+                     [ Brokers
+                       || Brokers <- outages(Members, 2),
+                          is_stale(winner(Brokers, Members), Brokers) ]
+             end,
     ?assertEqual([], Losses([a, b])),
     ?assertNotEqual([], Losses(?THREE)).
 
 
 doubtful_records_hold_a_broker_test() ->
-    Standing = fun(Running, Events) -> 'stale-start':standing(b, #{members => ?THREE, running => Running, events => Events}) end,
+    Standing =
+        fun(Running, Events) ->
+                'stale-start':standing(b,
+                                       #{members => ?THREE, running => Running, events => Events})
+        end,
 
     %% The lowest name came back, but may not have copied anything.
     ?assertEqual(ahead, Standing([b, c], [{down, a}, change, {up, a}])),
@@ -47,7 +57,8 @@ doubtful_records_hold_a_broker_test() ->
 
 
 a_container_restart_does_not_change_the_verdict_test() ->
-    [ ?assertNot('stale-start':may_start(false, ahead, Current)) || Current <- [last, ahead, level] ],
+    [ ?assertNot('stale-start':may_start(false, ahead, Current))
+      || Current <- [last, ahead, level] ],
     ?assert('stale-start':may_start(false, level, ahead)),
     ?assertNot('stale-start':may_start(true, level, last)),
     ?assertNot('stale-start':may_start(false, last, level)).
@@ -86,18 +97,26 @@ outages(Brokers, Up, Returns) ->
 
 
 change(Brokers, Up) ->
-    update(Up, Brokers, fun(Broker) -> log([change], Up, Broker#broker{version = Broker#broker.version + 1}) end).
+    update(Up,
+           Brokers,
+           fun(Broker) ->
+                   log([change], Up, Broker#broker{version = Broker#broker.version + 1})
+           end).
 
 
 stop(Group, Brokers, Up) ->
-    update(Up -- Group, Brokers, fun(Broker) -> log([ {down, Name} || Name <- Group ], Up -- Group, Broker) end).
+    update(Up -- Group,
+           Brokers,
+           fun(Broker) -> log([ {down, Name} || Name <- Group ], Up -- Group, Broker) end).
 
 
 join(Name, Brokers, Up) ->
     #broker{version = Version} = maps:get(hd(Up), Brokers),
     Running = [Name | Up],
     Events = [ {up, Peer} || Peer <- Running ] ++ [change],
-    update(Running, Brokers, fun(Broker) -> log(Events, Running, Broker#broker{version = Version}) end).
+    update(Running,
+           Brokers,
+           fun(Broker) -> log(Events, Running, Broker#broker{version = Version}) end).
 
 
 log(Events, Running, Broker) ->
@@ -110,7 +129,11 @@ update(Names, Brokers, Update) ->
 
 %% Every few minutes, Mnesia reduces its log to the peers that are down.
 compacted(Brokers) ->
-    maps:map(fun(_, Broker) -> Broker#broker{events = [ {down, Peer} || Peer <- seen_down(Broker) ] ++ [change]} end, Brokers).
+    maps:map(
+      fun(_, Broker) ->
+              Broker#broker{events = [ {down, Peer} || Peer <- seen_down(Broker) ] ++ [change]}
+      end,
+      Brokers).
 
 
 seen_down(#broker{events = Events}) ->
@@ -125,7 +148,8 @@ let_through(Brokers) ->
     Members = maps:keys(Brokers),
     [ Name
       || {Name, #broker{running = Running, events = Events}} <- maps:to_list(Brokers),
-         Standing <- ['stale-start':standing(Name, #{members => Members, running => Running, events => Events})],
+         Standing <- ['stale-start':standing(
+                        Name, #{members => Members, running => Running, events => Events})],
          'stale-start':may_start(Name =:= a, Standing, Standing) ].
 
 

@@ -9,13 +9,18 @@
 -spec sample(map()) -> [map()].
 sample(_Input) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
-    Brokers = [ Broker || Broker <- mqctl_versions:members(), lists:member(Broker, [node() | nodes()]) ],
-    [ Sample || Broker <- Brokers, Sample <- [mqctl_errors:or_null(fun() -> sample_of(Broker) end)], Sample =/= null ].
+    Brokers = [ Broker
+                || Broker <- mqctl_versions:members(), lists:member(Broker, [node() | nodes()]) ],
+    [ Sample
+      || Broker <- Brokers,
+         Sample <- [mqctl_errors:or_null(fun() -> sample_of(Broker) end)],
+         Sample =/= null ].
 
 
 sample_of(Broker) ->
     Supervisor = ask(Broker, erlang, whereis, [rabbit_sup]),
-    [{_, Opened, _, _, _, _, _, Deleted}] = ask(Broker, ets, lookup, [connection_churn_metrics, Broker]),
+    [{_, Opened, _, _, _, _, _, Deleted}] =
+        ask(Broker, ets, lookup, [connection_churn_metrics, Broker]),
     Totals = mqctl_versions:global_counters(Broker),
     #{
       %% A pid's external form changes every time the VM starts.
@@ -23,12 +28,21 @@ sample_of(Broker) ->
       openConnections => ask(Broker, ets, info, [connection_created, size]),
       openedConnections => Opened,
       deletedQueues => Deleted,
-      delivered => lists:sum([ Count || {#{protocol := Protocol}, #{messages_delivered_total := Count}} <- Totals, Protocol =/= stream ]),
+      delivered =>
+          lists:sum([ Count
+                      || {#{protocol := Protocol}, #{messages_delivered_total := Count}} <- Totals,
+                         Protocol =/= stream ]),
       expired => [ #{type => type(Type), deadLettered => Strategy =/= disabled, count => Count}
-                   || {#{queue_type := Type, dead_letter_strategy := Strategy}, #{messages_dead_lettered_expired_total := Count}} <- Totals ],
-      overflowed => lists:sum([ Count || {_, #{messages_dead_lettered_maxlen_total := Count}} <- Totals ]),
+                   || {#{queue_type := Type, dead_letter_strategy := Strategy},
+                       #{messages_dead_lettered_expired_total := Count}} <- Totals ],
+      overflowed =>
+          lists:sum([ Count || {_, #{messages_dead_lettered_maxlen_total := Count}} <- Totals ]),
       deliveries => by_queue(deliveries(Broker)),
-      consumers => by_queue(select(Broker, consumer_created, {{{resource, '$1', queue, '$2'}, '_', '_'}, '_', '_', '_', '_', '_', '_'}, 1))
+      consumers =>
+          by_queue(select(Broker,
+                          consumer_created,
+                          {{{resource, '$1', queue, '$2'}, '_', '_'}, '_', '_', '_', '_', '_', '_'},
+                          1))
      }.
 
 
@@ -41,8 +55,16 @@ deliveries(Broker) ->
     Queue = {resource, '$1', queue, '$2'},
     Sum = {'+', {'+', '$3', '$4'}, {'+', '$5', '$6'}},
     case ask(Broker, ets, info, [queue_delivery_metrics, size]) of
-        undefined -> select(Broker, channel_queue_metrics, {{'_', Queue}, '$3', '$4', '$5', '$6', '_', '_', '_', '_'}, Sum);
-        _ -> select(Broker, queue_delivery_metrics, {Queue, '$3', '$4', '$5', '$6', '_', '_', '_', '_'}, Sum)
+        undefined ->
+            select(Broker,
+                   channel_queue_metrics,
+                   {{'_', Queue}, '$3', '$4', '$5', '$6', '_', '_', '_', '_'},
+                   Sum);
+        _ ->
+            select(Broker,
+                   queue_delivery_metrics,
+                   {Queue, '$3', '$4', '$5', '$6', '_', '_', '_', '_'},
+                   Sum)
     end.
 
 
@@ -52,7 +74,11 @@ select(Broker, Table, Pattern, Count) ->
 
 by_queue(Rows) ->
     {Vhosts, Names, Counts} = lists:unzip3(Rows),
-    #{vhosts => mqctl_text:all_from_bytes(Vhosts), names => mqctl_text:all_from_bytes(Names), counts => Counts}.
+    #{
+      vhosts => mqctl_text:all_from_bytes(Vhosts),
+      names => mqctl_text:all_from_bytes(Names),
+      counts => Counts
+     }.
 
 
 ask(Broker, Module, Function, Arguments) ->

@@ -9,7 +9,9 @@
 describe(#{<<"mount">> := Mount}) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
     Dir = mqctl_versions:data_dir(),
-    Others = [ Path || {Application, Key} <- [{ra, data_dir}, {ra, wal_data_dir}, {osiris, data_dir}], {ok, Path} <- [application:get_env(Application, Key)] ],
+    Others = [ Path
+               || {Application, Key} <- [{ra, data_dir}, {ra, wal_data_dir}, {osiris, data_dir}],
+                  {ok, Path} <- [application:get_env(Application, Key)] ],
     #{
       %% A string rather than an atom, so that the name is passed on unchanged.
       node => atom_to_binary(node()),
@@ -17,14 +19,20 @@ describe(#{<<"mount">> := Mount}) ->
       khepri => mqctl_versions:uses_khepri() =:= true,
       dir => mqctl_paths:on_volume(path(Dir), Mount),
       configuredDir => path(Dir),
-      flagsFile => mqctl_paths:on_volume(path(rabbit_feature_flags:enabled_feature_flags_list_file()), Mount),
-      otherDirs => [ path(Path) || Path <- Others, not lists:prefix(filename:split(Dir), filename:split(Path)) ],
+      flagsFile =>
+          mqctl_paths:on_volume(path(rabbit_feature_flags:enabled_feature_flags_list_file()),
+                                Mount),
+      otherDirs => [ path(Path)
+                     || Path <- Others,
+                        not lists:prefix(filename:split(Dir), filename:split(Path)) ],
       bytes => mqctl_files:dir_size(Dir),
       vhostDirs => mqctl_holds:dirs(),
       diskLimit => rabbit_disk_monitor:get_disk_free_limit(),
-      links => [ #{plugin => Plugin, name => mqctl_text:from_bytes(proplists:get_value(name, Parameter))}
-                 || {Component, Plugin} <- [{<<"shovel">>, shovel}, {<<"federation-upstream">>, federation}],
-                    Parameter <- rabbit_runtime_parameters:list_component(Component) ]
+      links =>
+          [ #{plugin => Plugin, name => mqctl_text:from_bytes(proplists:get_value(name, Parameter))}
+            || {Component, Plugin} <- [{<<"shovel">>, shovel},
+                                       {<<"federation-upstream">>, federation}],
+               Parameter <- rabbit_runtime_parameters:list_component(Component) ]
      }.
 
 
@@ -33,7 +41,8 @@ path(Path) ->
 
 
 %% Message counts for every queue in the cluster, plus whatever could explain a later difference.
-%% Fails if a queue doesn't respond. `onlyTransient` leaves out the queues that can't hold transient messages.
+%% Fails if a queue doesn't respond. `onlyTransient` leaves out the queues that can't hold transient
+%% messages.
 -spec count(map()) -> map().
 count(Input) ->
     Earlier = deliveries(mqctl_activity:sample(#{})),
@@ -48,13 +57,19 @@ count(Input) ->
     Samples = mqctl_activity:sample(#{}),
     Delivered = deliveries(Samples),
     #{
-      queues => [ Row#{delivered => maps:get(Id, Delivered, 0), deliveredPerSecond => 2 * max(maps:get(Id, Later, 0) - maps:get(Id, Earlier, 0), 0)}
+      queues => [ Row#{
+                    delivered => maps:get(Id, Delivered, 0),
+                    deliveredPerSecond =>
+                        2 * max(maps:get(Id, Later, 0) - maps:get(Id, Earlier, 0), 0)
+                   }
                   || #{vhost := Vhost, name := Name} = Row <- Rows, Id <- [{Vhost, Name}] ],
       routes => Routes,
       time => os:system_time(millisecond),
       uptime => element(1, erlang:statistics(wall_clock)),
       delivered => lists:sum([ Count || #{delivered := Count} <- Samples ]),
-      discarded => lists:sum([ Count || #{expired := Groups} <- Samples, #{deadLettered := false, count := Count} <- Groups ]),
+      discarded => lists:sum([ Count
+                               || #{expired := Groups} <- Samples,
+                                  #{deadLettered := false, count := Count} <- Groups ]),
       memberDirs => [ [Broker, member_dirs(Broker)] || Broker <- mqctl_versions:running_members() ]
      }.
 
@@ -70,20 +85,34 @@ queues_to_count(_Input) ->
 
 
 deliveries(Samples) ->
-    Rows = [ Row || #{deliveries := #{vhosts := Vhosts, names := Names, counts := Counts}} <- Samples, Row <- lists:zip3(Vhosts, Names, Counts) ],
-    lists:foldl(fun({Vhost, Name, Count}, Sums) -> Sums#{{Vhost, Name} => Count + maps:get({Vhost, Name}, Sums, 0)} end, #{}, Rows).
+    Rows = [ Row
+             || #{deliveries := #{vhosts := Vhosts, names := Names, counts := Counts}} <- Samples,
+                Row <- lists:zip3(Vhosts, Names, Counts) ],
+    lists:foldl(fun({Vhost, Name, Count}, Sums) ->
+                        Sums#{{Vhost, Name} => Count + maps:get({Vhost, Name}, Sums, 0)}
+                end,
+                #{},
+                Rows).
 
 
 %% Many queues share a route, so each route gets an ID. Temporary targets are left out: they vanish
 %% with their broker, so they can't show what they received.
 routes(Queues) ->
-    Permanent = maps:from_list([ {amqqueue:get_name(Queue), true} || {Queue, _} <- Queues, not is_temporary(Queue) ]),
-    Starts = lists:usort([ Start || {Queue, Settings} <- Queues, Start <- route_start(Queue, Settings) ]),
+    Permanent = maps:from_list([ {amqqueue:get_name(Queue), true}
+                                 || {Queue, _} <- Queues, not is_temporary(Queue) ]),
+    Starts = lists:usort([ Start
+                           || {Queue, Settings} <- Queues, Start <- route_start(Queue, Settings) ]),
 
     Describe = fun({Vhost, Exchange, Key}) ->
                        {Certainty, Names} = mqctl_dead_letters:route(Vhost, Exchange, Key),
-                       Targets = [ Name || Name <- Names, is_map_key({resource, Vhost, queue, Name}, Permanent) ],
-                       #{vhost => mqctl_text:from_bytes(Vhost), targets => mqctl_text:all_from_bytes(Targets), isCertain => Certainty =:= certain}
+                       Targets = [ Name
+                                   || Name <- Names,
+                                      is_map_key({resource, Vhost, queue, Name}, Permanent) ],
+                       #{
+                         vhost => mqctl_text:from_bytes(Vhost),
+                         targets => mqctl_text:all_from_bytes(Targets),
+                         isCertain => Certainty =:= certain
+                        }
                end,
     maps:from_list([ {route_id(Start), Describe(Start)} || Start <- Starts ]).
 
@@ -91,10 +120,12 @@ routes(Queues) ->
 route_start(Queue, #{<<"dead-letter-exchange">> := Exchange} = Settings) when is_binary(Exchange) ->
     Key =
         case Settings of
-            #{<<"dead-letter-routing-key">> := Text} when is_binary(Text) -> mqctl_text:to_bytes(Text);
+            #{<<"dead-letter-routing-key">> := Text} when is_binary(Text) ->
+                mqctl_text:to_bytes(Text);
             _ -> undefined
         end,
-    [ {amqqueue:get_vhost(Queue), mqctl_text:to_bytes(Exchange), Key} || mqctl_queues:type(Queue) =/= stream ];
+    [ {amqqueue:get_vhost(Queue), mqctl_text:to_bytes(Exchange), Key}
+      || mqctl_queues:type(Queue) =/= stream ];
 route_start(_Queue, _Settings) ->
     [].
 
@@ -107,15 +138,25 @@ route_id(Start) ->
 %% route are read twice. `messages` is the lower reading, which a backup can promise. `mostMessages`
 %% is the higher one, which is the least that a restore has brought back.
 count_queues(Queues, Routes) ->
-    Targets = maps:from_list([ {[Vhost, Name], true} || #{vhost := Vhost, targets := Names} <- maps:values(Routes), Name <- Names ]),
-    IsOnRoute = fun({Queue, Settings}) -> route_start(Queue, Settings) =/= [] orelse is_map_key(mqctl_queues:names(Queue), Targets) end,
+    Targets = maps:from_list([ {[Vhost, Name], true}
+                               || #{vhost := Vhost, targets := Names} <- maps:values(Routes),
+                                  Name <- Names ]),
+    IsOnRoute = fun({Queue, Settings}) ->
+                        route_start(Queue, Settings) =/= [] orelse
+                        is_map_key(mqctl_queues:names(Queue), Targets)
+                end,
     {OnRoute, Others} = lists:partition(IsOnRoute, Queues),
 
-    Count = fun(Selected) -> [ {Queue, Row} || {Queue, Settings} <- Selected, Row <- if_present(Queue, fun() -> count_queue(Queue, Settings) end) ] end,
+    Count = fun(Selected) ->
+                    [ {Queue, Row}
+                      || {Queue, Settings} <- Selected,
+                         Row <- if_present(Queue, fun() -> count_queue(Queue, Settings) end) ]
+            end,
     Once = [ Row || {_, Row} <- Count(Others) ],
     First = Count(OnRoute),
     timer:sleep(50),
-    Once ++ [ Both || {Queue, Row} <- First, Both <- if_present(Queue, fun() -> recount(Queue, Row) end) ].
+    Once ++
+    [ Both || {Queue, Row} <- First, Both <- if_present(Queue, fun() -> recount(Queue, Row) end) ].
 
 
 if_present(Queue, Count) ->
@@ -123,7 +164,8 @@ if_present(Queue, Count) ->
         [Row] -> [Row];
         null ->
             IsDeleted = not lists:keymember(amqqueue:get_name(Queue), 2, mqctl_queues:all()),
-            IsDeleted orelse mqctl_errors:fail("the queue `~ts` is not responding", [mqctl_queues:title(Queue)]),
+            IsDeleted orelse
+            mqctl_errors:fail("the queue `~ts` is not responding", [mqctl_queues:title(Queue)]),
             []
     end.
 
@@ -143,7 +185,9 @@ count_queue(Queue, Settings) ->
               unacked => Unacked,
               consumers => Consumers,
               isTemporary => is_temporary(Queue),
-              hasRetention => Type =:= stream andalso maps:with([<<"max-age">>, <<"max-length-bytes">>], Settings) =/= #{},
+              hasRetention =>
+                  Type =:= stream andalso
+                  maps:with([<<"max-age">>, <<"max-length-bytes">>], Settings) =/= #{},
               isFull => Type =/= stream andalso is_full(Queue, Settings),
               route => hd([ route_id(Start) || Start <- route_start(Queue, Settings) ] ++ [null]),
               isAtMostOnce => mqctl_dead_letters:is_at_most_once(Queue, Settings),
@@ -151,12 +195,15 @@ count_queue(Queue, Settings) ->
               messageTtl => duration(Type, <<"message-ttl">>, Settings),
               firstExpiry => hd([ mqctl_expiry:first_message(Queue) || Ready > 0 ] ++ [null]),
               expires => duration(Type, <<"expires">>, Settings),
-              lastUse => hd([ mqctl_expiry:last_use(Queue) || is_map_key(<<"expires">>, Settings), Consumers =:= 0 ] ++ [null])
+              lastUse => hd([ mqctl_expiry:last_use(Queue)
+                              || is_map_key(<<"expires">>, Settings), Consumers =:= 0 ] ++ [null])
              },
 
     case maps:merge(Facts, messages(Type, Queue)) of
-        %% The first message may have arrived just now. Without its expiry, a restore would report it as missing.
-        #{firstExpiry := null, messages := Messages} = Row when Messages > 0 -> Row#{firstExpiry := mqctl_expiry:first_message(Queue)};
+        %% The first message may have arrived just now. Without its expiry, a restore would report
+        %% it as missing.
+        #{firstExpiry := null, messages := Messages} = Row when Messages > 0 ->
+            Row#{firstExpiry := mqctl_expiry:first_message(Queue)};
         Row -> Row
     end.
 
@@ -179,13 +226,16 @@ is_temporary(Queue) ->
 %% A policy can match a stream, which ignores these settings.
 duration(Type, Key, Settings) ->
     case Settings of
-        #{Key := Milliseconds} when is_integer(Milliseconds), Milliseconds >= 0, Type =/= stream -> Milliseconds;
+        #{
+          Key := Milliseconds
+         } when is_integer(Milliseconds), Milliseconds >= 0, Type =/= stream -> Milliseconds;
         _ -> null
     end.
 
 
 %% Whether the queue is at its length limit, or within two average messages of its byte limit.
-is_full(Queue, Settings) when is_map_key(<<"max-length">>, Settings); is_map_key(<<"max-length-bytes">>, Settings) ->
+is_full(Queue, Settings) when is_map_key(<<"max-length">>, Settings);
+                              is_map_key(<<"max-length-bytes">>, Settings) ->
     #{length := Length, bytes := Bytes} = mqctl_messages:depth(Queue),
     Length >= maps:get(<<"max-length">>, Settings, infinity) orelse
     Bytes + 2 * (Bytes div max(Length, 1)) > maps:get(<<"max-length-bytes">>, Settings, infinity);
@@ -200,7 +250,8 @@ members(_Replicated, Queue) -> lists:sort(mqctl_versions:member_brokers(Queue)).
 identity(classic, _Queue, _Member) ->
     <<>>;
 identity(quorum, Queue, Member) ->
-    erpc:call(Member, ra_directory, uid_of, [quorum_queues, element(1, amqqueue:get_pid(Queue))], 5000);
+    erpc:call(
+      Member, ra_directory, uid_of, [quorum_queues, element(1, amqqueue:get_pid(Queue))], 5000);
 identity(stream, Queue, _Member) ->
     iolist_to_binary(map_get(name, amqqueue:get_type_state(Queue))).
 
@@ -210,11 +261,17 @@ messages(classic, Queue) ->
     #{messages => Messages, mostMessages => Messages, transient => max(Messages - Persistent, 0)};
 messages(quorum, Queue) ->
     %% An unconfirmed dead letter is still here, but may already be in its target too.
-    {ok, {_, #{num_messages := Messages} = Overview}, _} = ra:local_query(amqqueue:get_pid(Queue), fun rabbit_fifo:overview/1),
-    #{messages => Messages - maps:get(num_discard_checked_out, Overview, 0), mostMessages => Messages, transient => 0};
+    {ok, {_, #{num_messages := Messages} = Overview}, _} =
+        ra:local_query(amqqueue:get_pid(Queue), fun rabbit_fifo:overview/1),
+    #{
+      messages => Messages - maps:get(num_discard_checked_out, Overview, 0),
+      mostMessages => Messages,
+      transient => 0
+     };
 messages(stream, Queue) ->
     Counters = erpc:call(amqqueue:qnode(Queue), osiris_counters, overview, [], 5000),
-    #{offset := Last, first_offset := First} = map_get({osiris_writer, amqqueue:get_name(Queue)}, Counters),
+    #{offset := Last, first_offset := First} =
+        map_get({osiris_writer, amqqueue:get_name(Queue)}, Counters),
     Messages = max(Last + 1 - max(First, 0), 0),
     #{messages => Messages, mostMessages => Messages, transient => 0, firstOffset => max(First, 0)}.
 
@@ -253,7 +310,9 @@ stop(#{<<"watchdog">> := Id}) ->
     mqctl_errors:fail("the broker restarted or gave up waiting for mqctl"),
 
     ok = rabbit:stop(),
-    Writers = [ Name || Name <- [ra_log_wal, ra_coordination_log_wal, osiris_sup, mnesia_sup], is_pid(whereis(Name)) ],
+    Writers = [ Name
+                || Name <- [ra_log_wal, ra_coordination_log_wal, osiris_sup, mnesia_sup],
+                   is_pid(whereis(Name)) ],
     Writers =:= [] orelse mqctl_errors:fail("some RabbitMQ processes did not stop: ~0p", [Writers]),
     ok.
 
@@ -265,9 +324,11 @@ start(#{<<"seconds">> := Seconds}) ->
     mqctl_watchdog:lock(),
     mqctl_health:is_stopped() andalso spawn(rabbit, start, []),
     IsRunning = fun() -> ready = rabbit_boot_state:get(), ok end,
-    mqctl_errors:tolerate(fun() -> mqctl_errors:retry(IsRunning, 4 * Seconds) end) =:= ok orelse mqctl_errors:fail("the broker is not running"),
+    mqctl_errors:tolerate(fun() -> mqctl_errors:retry(IsRunning, 4 * Seconds) end) =:= ok orelse
+    mqctl_errors:fail("the broker is not running"),
 
-    IsDisconnected = mqctl_health:closed_ports() =/= [] andalso not rabbit_maintenance:is_being_drained_local_read(node()),
+    IsDisconnected = mqctl_health:closed_ports() =/= [] andalso
+        not rabbit_maintenance:is_being_drained_local_read(node()),
     IsDisconnected andalso rabbit_maintenance:resume_all_client_listeners(),
     mqctl_watchdog:done(start).
 
@@ -276,16 +337,22 @@ start(#{<<"seconds">> := Seconds}) ->
 -spec await_leaders(map()) -> ok.
 await_leaders(#{<<"size">> := Size}) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
-    #{brokers := Brokers, running := Running, queues := Listed} = mqctl_queues:report(impaired, false),
-    length(Running) >= Size orelse mqctl_errors:fail("only ~b of ~b brokers running", [length(Running), Size]),
+    #{brokers := Brokers, running := Running, queues := Listed} =
+        mqctl_queues:report(impaired, false),
+    length(Running) >= Size orelse
+    mqctl_errors:fail("only ~b of ~b brokers running", [length(Running), Size]),
 
     %% Only streams start without their virtual host.
     Held = mqctl_text:all_from_bytes(mqctl_holds:held()),
-    Impaired = [ Queue || #{type := Type, vhost := Vhost} = Queue <- Listed, Type =:= stream orelse not lists:member(Vhost, Held) ],
+    Impaired = [ Queue
+                 || #{type := Type, vhost := Vhost} = Queue <- Listed,
+                    Type =:= stream orelse not lists:member(Vhost, Held) ],
 
     [ drop_stale_names(Broker, Impaired) || Broker <- Running ],
     [ replace_stale_member(lookup(Queue), Broker)
-      || #{type := quorum, members := Members, online := Online} = Queue <- Impaired, Broker <- Members -- Online, lists:member(Broker, Running) ],
+      || #{type := quorum, members := Members, online := Online} = Queue <- Impaired,
+         Broker <- Members -- Online,
+         lists:member(Broker, Running) ],
 
     %% A stream needs its coordinator, which has a member on each broker.
     HasMajority = fun(Members) -> 2 * length(Members -- Running) < length(Members) end,
@@ -295,14 +362,17 @@ await_leaders(#{<<"size">> := Size}) ->
                    Type =/= stream orelse HasMajority(Brokers) ],
 
     [ call_election(Queue) || #{type := quorum} = Queue <- Waiting ],
-    Waiting =:= [] orelse mqctl_errors:fail("the queue `~ts` has no leader", [map_get(name, hd(Waiting))]),
+    Waiting =:= [] orelse
+    mqctl_errors:fail("the queue `~ts` has no leader", [map_get(name, hd(Waiting))]),
     ok.
 
 
 %% If a queue was created after all of its members were copied, they start empty, and none of them
 %% calls an election.
 call_election(#{online := Online} = Queue) ->
-    [ mqctl_errors:tolerate(fun() -> ra:trigger_election({element(1, amqqueue:get_pid(lookup(Queue))), Broker}) end) || Broker <- lists:sublist(Online, 1) ].
+    [ mqctl_errors:tolerate(
+        fun() -> ra:trigger_election({element(1, amqqueue:get_pid(lookup(Queue))), Broker}) end)
+      || Broker <- lists:sublist(Online, 1) ].
 
 
 %% A restore skips the directory of a queue that was deleted during the backup, but its name stays
@@ -310,23 +380,29 @@ call_election(#{online := Online} = Queue) ->
 %% `replace_stale_member` handles the names of `Impaired` queues.
 drop_stale_names(Broker, Impaired) ->
     #{names := #{directory_rev := Registry}} = ra_system:fetch(quorum_queues),
-    InUse = [ element(1, amqqueue:get_pid(lookup(Queue))) || #{type := quorum} = Queue <- Impaired ] ++ erpc:call(Broker, erlang, registered, [], 5000),
+    InUse =
+        [ element(1, amqqueue:get_pid(lookup(Queue))) || #{type := quorum} = Queue <- Impaired ] ++
+        erpc:call(Broker, erlang, registered, [], 5000),
     Dirs = lists:map(fun filename:basename/1, member_dirs(Broker)),
 
     [ erpc:call(Broker, dets, delete, [Registry, Name], 5000)
-      || {Name, Id} <- erpc:call(Broker, dets, match_object, [Registry, '_'], 5000), not lists:member(Name, InUse), not lists:member(Id, Dirs) ].
+      || {Name, Id} <- erpc:call(Broker, dets, match_object, [Registry, '_'], 5000),
+         not lists:member(Name, InUse),
+         not lists:member(Id, Dirs) ].
 
 
 %% A restore skips the directory of a queue's deleted predecessor. RabbitMQ 3.10 still has it
 %% registered, and won't start a member.
 replace_stale_member(Queue, Broker) ->
     Id = identity(quorum, Queue, Broker),
-    case is_binary(Id) andalso not lists:member(Id, lists:map(fun filename:basename/1, member_dirs(Broker))) of
+    case is_binary(Id) andalso
+         not lists:member(Id, lists:map(fun filename:basename/1, member_dirs(Broker))) of
         true ->
             %% In 3.10, `ra_directory:unregister_name` ignores a member that hasn't started.
             #{names := #{directory_rev := Registry}} = ra_system:fetch(quorum_queues),
             erpc:call(Broker, dets, delete, [Registry, element(1, amqqueue:get_pid(Queue))], 5000),
-            erpc:call(Broker, rabbit_quorum_queue, recover, [amqqueue:get_vhost(Queue), [Queue]], 10000);
+            erpc:call(
+              Broker, rabbit_quorum_queue, recover, [amqqueue:get_vhost(Queue), [Queue]], 10000);
         false ->
             ok
     end.

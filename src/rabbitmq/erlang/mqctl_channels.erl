@@ -18,13 +18,20 @@ counters() ->
     %% `get`, `get_no_ack`, `deliver`, `deliver_no_ack`, `redeliver`, `ack`
     Deliveries = {{'$1', '$2'}, '$3', '$4', '$5', '$6', '$7', '$8', '_', '_'},
     WithoutAck = {'+', '$4', '$6'},
-    Counters = [{published, channel_queue_exchange_metrics, {{'$1', {'$2', '$3'}}, '$4', '_'}, '$3', '$4'},
-                {unroutable, channel_exchange_metrics, {{'$1', '$2'}, '_', '_', '_', '$3', '_'}, any, '$3'},
-                {delivered, channel_queue_metrics, Deliveries, any, {'+', {'+', '$3', '$5'}, WithoutAck}},
-                {acknowledged, channel_queue_metrics, Deliveries, any, {'+', '$8', WithoutAck}},
-                {redelivered, channel_queue_metrics, Deliveries, any, '$7'}],
-    maps:from_list(lists:append([ ets:select(Table, [{Row, [{'>', Value, 0}], [{{{{Kind, '$1', '$2', Exchange}}, Value}}]}])
-                                  || {Kind, Table, Row, Exchange, Value} <- Counters ])).
+    Counters =
+        [{published, channel_queue_exchange_metrics, {{'$1', {'$2', '$3'}}, '$4', '_'}, '$3', '$4'},
+         {unroutable,
+          channel_exchange_metrics,
+          {{'$1', '$2'}, '_', '_', '_', '$3', '_'},
+          any,
+          '$3'},
+         {delivered, channel_queue_metrics, Deliveries, any, {'+', {'+', '$3', '$5'}, WithoutAck}},
+         {acknowledged, channel_queue_metrics, Deliveries, any, {'+', '$8', WithoutAck}},
+         {redelivered, channel_queue_metrics, Deliveries, any, '$7'}],
+    maps:from_list(
+      lists:append(
+        [ ets:select(Table, [{Row, [{'>', Value, 0}], [{{{{Kind, '$1', '$2', Exchange}}, Value}}]}])
+          || {Kind, Table, Row, Exchange, Value} <- Counters ])).
 
 
 %% Rows of kind, channel, queue and count. For unroutable messages, the exchange takes the place of
@@ -32,28 +39,38 @@ counters() ->
 -spec flows(map(), map(), number()) -> [list()].
 flows(Before, After, Seconds) ->
     {Keys, Totals} = lists:unzip(maps:to_list(After)),
-    {Kinds, Channels, Resources} = lists:unzip3(mqctl_columns:match(Keys, {{'$1', '$2', '$3', '_'}, [], [{{'$1', '$2', '$3'}}]})),
+    {Kinds, Channels, Resources} =
+        lists:unzip3(mqctl_columns:match(Keys,
+                                         {{'$1', '$2', '$3', '_'}, [], [{{'$1', '$2', '$3'}}]})),
     Changes = mqctl_counters:changes(mqctl_columns:lookup(Keys, Before, 0), Totals, Seconds),
 
-    Rows = lists:zip(lists:zip3(Kinds, ids(Channels), mqctl_text:resource_names(Resources)), Changes),
+    Rows = lists:zip(lists:zip3(Kinds, ids(Channels), mqctl_text:resource_names(Resources)),
+                     Changes),
     mqctl_columns:match(Rows, {{{'$1', '$2', '$3'}, '$4'}, [], [['$1', '$2', '$3', '$4']]}).
 
 
 %% Rows of channel, queue and prefetch.
 -spec consumers() -> [list()].
 consumers() ->
-    {Channels, Queues, Prefetches} = lists:unzip3(mqctl_columns:match(local_consumers(), {{'$1', '$2', '$3', '_'}, [{is_integer, '$3'}], [{{'$2', '$1', '$3'}}]})),
-    lists:map(fun erlang:tuple_to_list/1, lists:zip3(ids(Channels), mqctl_text:resource_names(Queues), Prefetches)).
+    {Channels, Queues, Prefetches} =
+        lists:unzip3(mqctl_columns:match(
+                       local_consumers(),
+                       {{'$1', '$2', '$3', '_'}, [{is_integer, '$3'}], [{{'$2', '$1', '$3'}}]})),
+    lists:map(fun erlang:tuple_to_list/1,
+              lists:zip3(ids(Channels), mqctl_text:resource_names(Queues), Prefetches)).
 
 
 %% The queue, channel, prefetch and arguments of each consumer connected to this broker. All brokers
 %% are queried, because a classic queue's consumers are recorded on the broker that hosts it.
 -spec local_consumers() -> [{tuple(), pid(), term(), term()}].
 local_consumers() ->
-    Local = [{{{'$1', '$2', '$3'}, '_', '_', '$4', '_', '_', '$5'}, [{'=:=', {node, '$2'}, node()}], [{{{{'$1', '$2', '$3'}}, '$4', '$5'}}]}],
+    Local = [{{{'$1', '$2', '$3'}, '_', '_', '$4', '_', '_', '$5'},
+              [{'=:=', {node, '$2'}, node()}],
+              [{{{{'$1', '$2', '$3'}}, '$4', '$5'}}]}],
     Replies = erpc:multicall([node() | nodes()], ets, select, [consumer_created, Local], 1000),
     Consumers = lists:ukeysort(1, lists:append([ Rows || {ok, Rows} <- Replies ])),
-    mqctl_columns:match(Consumers, {{{'$1', '$2', '_'}, '$3', '$4'}, [], [{{'$1', '$2', '$3', '$4'}}]}).
+    mqctl_columns:match(Consumers,
+                        {{{'$1', '$2', '_'}, '$3', '$4'}, [], [{{'$1', '$2', '$3', '$4'}}]}).
 
 
 %% Channels with unacknowledged deliveries or an open transaction. If there are many channels, the
@@ -64,16 +81,26 @@ pending() ->
     Idle = [ Channel
              || length(All) > 200,
                 {Channel, Facts} <- ets:tab2list(channel_metrics),
-                lists:member({messages_unacknowledged, 0}, Facts) andalso lists:member({transactional, false}, Facts) ],
+                lists:member({messages_unacknowledged, 0}, Facts) andalso
+                lists:member({transactional, false}, Facts) ],
 
     Deadline = erlang:monotonic_time(millisecond) + 3000,
-    [ Row || Channel <- All -- Idle, erlang:monotonic_time(millisecond) < Deadline, Row <- pending_in(Channel) ].
+    [ Row
+      || Channel <- All -- Idle,
+         erlang:monotonic_time(millisecond) < Deadline,
+         Row <- pending_in(Channel) ].
 
 
 pending_in(Channel) ->
     case ask(Channel, [messages_unacknowledged, messages_uncommitted]) of
-        [{_, Unacked}, {_, Uncommitted}] when Unacked + Uncommitted > 0 ->
-            [#{channel => hd(ids([Channel])), held => held(Channel, Unacked), uncommitted => Uncommitted, bytes => bytes(Channel)}];
+        [{_, Unacked}, {_, Uncommitted}] when Unacked +
+                                              Uncommitted > 0 ->
+            [#{
+               channel => hd(ids([Channel])),
+               held => held(Channel, Unacked),
+               uncommitted => Uncommitted,
+               bytes => bytes(Channel)
+              }];
         _ ->
             []
     end.
@@ -92,7 +119,8 @@ ask(Channel, Keys) ->
 
 bytes(Channel) ->
     case process_info(Channel, [memory, binary]) of
-        [{memory, Heap}, {binary, Binaries}] -> Heap + lists:sum(element(2, lists:unzip3(lists:ukeysort(1, Binaries))));
+        [{memory, Heap}, {binary, Binaries}] ->
+            Heap + lists:sum(element(2, lists:unzip3(lists:ukeysort(1, Binaries))));
         undefined -> 0
     end.
 
@@ -106,11 +134,19 @@ held(Channel, _Unacked) ->
 
 
 held(Channel) ->
-    [State] = [ Field || Field <- tuple_to_list(sys:get_state(Channel, 500)), element(1, Field) =:= ch ],
+    [State] = [ Field
+                || Field <- tuple_to_list(sys:get_state(Channel, 500)), element(1, Field) =:= ch ],
     Deliveries = mqctl_versions:pending_acks(lqueue:to_list(element(6, State))),
-    ByQueue = ets:match_spec_compile([{{pending_ack, '$1', '_', '$2', '$3', '_'}, [], [{{'$3', {{'$2', '$1'}}}}]}]),
-    Groups = sofs:to_external(sofs:relation_to_family(sofs:relation(ets:match_spec_run(Deliveries, ByQueue)))),
-    [ #{queue => hd(mqctl_text:resource_names([Queue])), messages => length(Times), oldest => age(hd(Times)), newest => age(lists:last(Times))}
+    ByQueue = ets:match_spec_compile(
+                [{{pending_ack, '$1', '_', '$2', '$3', '_'}, [], [{{'$3', {{'$2', '$1'}}}}]}]),
+    Groups = sofs:to_external(
+               sofs:relation_to_family(sofs:relation(ets:match_spec_run(Deliveries, ByQueue)))),
+    [ #{
+        queue => hd(mqctl_text:resource_names([Queue])),
+        messages => length(Times),
+        oldest => age(hd(Times)),
+        newest => age(lists:last(Times))
+       }
       || {Queue, Times} <- Groups ].
 
 

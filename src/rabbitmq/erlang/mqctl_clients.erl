@@ -9,12 +9,14 @@
 -spec list(map()) -> [#{user := binary(), vhost := binary()}].
 list(_Input) ->
     lists:usort([ #{user => text(element(11, Tracked)), vhost => text(element(4, Tracked))}
-                  || Tracked <- rabbit_connection_tracking:list(), is_binary(element(4, Tracked)) ]).
+                  || Tracked <- rabbit_connection_tracking:list(),
+                     is_binary(element(4, Tracked)) ]).
 
 
 %% `null` in the filter selects every user, or every virtual host.
 -spec is_selected(map(), map()) -> boolean().
-is_selected(#{user := User, vhost := Vhost}, #{<<"user">> := WantedUser, <<"vhost">> := WantedVhost}) ->
+is_selected(#{user := User, vhost := Vhost},
+            #{<<"user">> := WantedUser, <<"vhost">> := WantedVhost}) ->
     lists:member(WantedUser, [null, User]) andalso lists:member(WantedVhost, [null, Vhost]).
 
 
@@ -22,7 +24,12 @@ is_selected(#{user := User, vhost := Vhost}, #{<<"user">> := WantedUser, <<"vhos
 %% broker doesn't respond.
 -spec addresses(binary()) -> [map()].
 addresses(Excluded) ->
-    [ #{host => host(Facts), port => port(proplists:get_value(peer_port, Facts)), user => text(proplists:get_value(user, Facts))}
+    [ #{
+        host => host(Facts),
+        port => port(proplists:get_value(peer_port, Facts)),
+        user =>
+            text(proplists:get_value(user, Facts))
+       }
       || Broker <- mqctl_versions:running_members(),
          Pids <- chunks(select(Broker, [{{'$1', '_'}, [], ['$1']}])),
          Facts <- select(Broker, [ {{Pid, '$1'}, [], ['$1']} || Pid <- Pids ]),

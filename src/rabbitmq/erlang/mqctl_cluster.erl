@@ -20,7 +20,8 @@ evidence(_Input) ->
     maps:from_list([{khepri, Khepri}, {running, IsRunning} | Facts]).
 
 
-%% A recovery draws conclusions from the `null`s of a broker that is down, so none of its facts are optional.
+%% A recovery draws conclusions from the `null`s of a broker that is down, so none of its facts are
+%% optional.
 read(Field, true) -> mqctl_errors:optional(Field, fun() -> read(Field, false) end, null);
 read(Field, _NotRunning) -> mqctl_errors:or_null(fun() -> fact(Field) end).
 
@@ -32,7 +33,9 @@ fact(up) -> mnesia:system_info(running_db_nodes);
 fact(tables) -> length(mnesia:system_info(tables));
 fact(members) -> [ Broker || {_, Broker} <- rabbit_khepri:locally_known_members() ];
 %% A store that has stopped reports no metrics.
-fact(raft) -> #{term := _} = maps:with([term, last_index, commit_index], ra:key_metrics({rabbitmq_metadata, node()})).
+fact(raft) ->
+    #{term := _} = maps:with([term, last_index, commit_index],
+                             ra:key_metrics({rabbitmq_metadata, node()})).
 
 
 %% Fails unless `size` members are running. Then waits up to 10 seconds until no quorum queue,
@@ -63,7 +66,8 @@ force_load(_Input) ->
 %% its own projections (seen on 4.0.5).
 -spec register_projections(map()) -> ok.
 register_projections(_Input) ->
-    mqctl_versions:uses_khepri() =:= true orelse mqctl_errors:fail("the broker does not use Khepri"),
+    mqctl_versions:uses_khepri() =:= true orelse
+    mqctl_errors:fail("the broker does not use Khepri"),
     ok = mqctl_versions:register_projections().
 
 
@@ -72,7 +76,8 @@ register_projections(_Input) ->
 %% 4.3.6).
 -spec write_to_khepri(map()) -> ok.
 write_to_khepri(_Input) ->
-    mqctl_versions:uses_khepri() =:= true orelse mqctl_errors:fail("the broker does not use Khepri"),
+    mqctl_versions:uses_khepri() =:= true orelse
+    mqctl_errors:fail("the broker does not use Khepri"),
     ok = khepri:delete(rabbitmq_metadata, [mqctl_never_created], #{timeout => 20000}).
 
 
@@ -81,5 +86,6 @@ write_to_khepri(_Input) ->
 -spec require_forgotten(map()) -> ok.
 require_forgotten(#{<<"broker">> := Name}) ->
     Stopped = mqctl_versions:members() -- mqctl_versions:running_members(),
-    lists:member(binary_to_atom(Name, utf8), Stopped) andalso mqctl_errors:fail("`~ts` is still a member", [Name]),
+    lists:member(binary_to_atom(Name, utf8), Stopped) andalso
+    mqctl_errors:fail("`~ts` is still a member", [Name]),
     ok.

@@ -9,14 +9,19 @@
 -spec describe([map()]) -> map().
 describe(Events) ->
     Open = open(),
-    Opened = [ {client_of(Event), pid(Pid)} || #{event := <<"connection.created">>, pid := Pid} = Event <- Events ],
+    Opened = [ {client_of(Event), pid(Pid)}
+               || #{event := <<"connection.created">>, pid := Pid} = Event <- Events ],
     OpenByClient = group(Open),
     Refused = group([ {client_of(Event#{user => maps:get(name, Event, <<>>)}), make_ref()}
                       || #{event := <<"user.authentication.failure">>} = Event <- Events ]),
     Ended = group(Opened -- Open),
 
-    Channels = [ {Channel, proplists:get_value(connection, Facts)} || {Channel, Facts} <- ets:tab2list(channel_created) ],
-    NewChannels = [ {pid(Channel), pid(Connection)} || #{event := <<"channel.created">>, pid := Channel, connection := Connection} <- Events ],
+    Channels = [ {Channel, proplists:get_value(connection, Facts)}
+                 || {Channel, Facts} <- ets:tab2list(channel_created) ],
+    NewChannels = [ {pid(Channel), pid(Connection)}
+                    || #{
+                         event := <<"channel.created">>, pid := Channel, connection := Connection
+                        } <- Events ],
     #{
       clients => [ #{
                      client => #{address => address(Host), user => mqctl_clients:text(User)},
@@ -25,7 +30,8 @@ describe(Events) ->
                      refused => length(maps:get(Client, Refused, [])),
                      about => about(Pids)
                     }
-                   || {Host, User} = Client <- maps:keys(maps:merge(OpenByClient, maps:merge(Ended, Refused))),
+                   || {Host, User} = Client <- maps:keys(maps:merge(OpenByClient,
+                                                                    maps:merge(Ended, Refused))),
                       Pids <- [maps:get(Client, OpenByClient, [])] ],
       channels => by_id(Channels),
       sessions => by_id(mqctl_errors:optional(sessions, fun() -> sessions() end, [])),
@@ -39,14 +45,16 @@ sessions() ->
     Deadline = erlang:monotonic_time(millisecond) + 3000,
     [ {Session, Pid}
       || {Pid, Facts} <- ets:tab2list(connection_created),
-         proplists:get_value(protocol, Facts) =:= {1, 0} andalso erlang:monotonic_time(millisecond) < Deadline,
+         proplists:get_value(protocol, Facts) =:= {1, 0} andalso
+         erlang:monotonic_time(millisecond) < Deadline,
          Session <- mqctl_errors:or_else(fun() -> mqctl_versions:sessions(Pid) end, []) ].
 
 
 %% A killed connection's row lingers for up to two minutes.
 open() ->
     [ {{proplists:get_value(peer_host, Facts), proplists:get_value(user, Facts)}, Pid}
-      || {Pid, Facts} <- ets:tab2list(connection_created), node(Pid) =:= node() andalso is_process_alive(Pid) ].
+      || {Pid, Facts} <- ets:tab2list(connection_created),
+         node(Pid) =:= node() andalso is_process_alive(Pid) ].
 
 
 %% Events encode every term as a string.
@@ -64,7 +72,8 @@ pid(Text) ->
     rabbit_misc:string_to_pid(binary_to_list(Text)).
 
 
-%% Shovels and other plugins connect without an address. With reverse lookups, the address is a name.
+%% Shovels and other plugins connect without an address. With reverse lookups, the address is a
+%% name.
 address(Host) when is_tuple(Host) -> list_to_binary(rabbit_misc:ntoa(Host));
 address(Host) when is_atom(Host) -> <<>>;
 address(Host) -> mqctl_clients:text(Host).
@@ -83,27 +92,34 @@ by_id(Pairs) ->
 about([]) ->
     #{};
 about(Pids) ->
-    Facts = lists:append([ Found || {_, Found} <- ets:lookup(connection_created, lists:last(Pids)) ]),
+    Facts =
+        lists:append([ Found || {_, Found} <- ets:lookup(connection_created, lists:last(Pids)) ]),
     Properties = [ {Key, mqctl_clients:text(Value)}
                    || {client_properties, [_ | _] = Table} <- Facts,
                       {Key, _, Value} <- Table,
                       lists:member(Key, [<<"connection_name">>, <<"client_id">>, <<"product">>]),
                       is_binary(Value) ],
-    maps:from_list([{usesChannels, proplists:get_value(protocol, Facts) =:= {0, 9, 1}} | Properties]).
+    maps:from_list(
+      [{usesChannels, proplists:get_value(protocol, Facts) =:= {0, 9, 1}} | Properties]).
 
 
 %% Closes the connections of these `clients`, waits until they're gone, and returns the count.
 -spec close(map()) -> non_neg_integer().
 close(#{<<"clients">> := Clients, <<"reason">> := Reason}) ->
-    Pids = [ Pid
-             || {{Host, User}, ClientPids} <- maps:to_list(group(open())),
-                lists:member(#{<<"address">> => address(Host), <<"user">> => mqctl_clients:text(User)}, Clients),
-                Pid <- ClientPids ],
+    Pids =
+        [ Pid
+          || {{Host, User}, ClientPids} <- maps:to_list(group(open())),
+             lists:member(#{<<"address">> => address(Host), <<"user">> => mqctl_clients:text(User)},
+                          Clients),
+             Pid <- ClientPids ],
 
     %% RabbitMQ closes each protocol differently. The pid is element 6 of the `tracked_connection`
     %% record.
-    Closers = [ spawn(rabbit_connection_tracking, close_connections, [[Tracked], binary_to_list(Reason), 0])
-                || Tracked <- rabbit_connection_tracking:list_on_node(node()), lists:member(element(6, Tracked), Pids) ],
+    Closers = [ spawn(rabbit_connection_tracking,
+                      close_connections,
+                      [[Tracked], binary_to_list(Reason), 0])
+                || Tracked <- rabbit_connection_tracking:list_on_node(node()),
+                   lists:member(element(6, Tracked), Pids) ],
 
     %% RabbitMQ would wait 30 seconds for a hung client to respond, and during an alarm it doesn't
     %% read responses at all. `terminate_connection` cuts that wait short. The exit signal is for
@@ -114,5 +130,6 @@ close(#{<<"clients">> := Clients, <<"reason">> := Reason}) ->
     mqctl_errors:tolerate(fun() -> mqctl_errors:retry(AreClosed, 20) end),
     [ exit(Pid, shutdown) || Pid <- Pids ++ Closers ],
 
-    mqctl_errors:tolerate(fun() -> mqctl_errors:retry(AreClosed, 40) end) =:= ok orelse mqctl_errors:fail("some connections are still open"),
+    mqctl_errors:tolerate(fun() -> mqctl_errors:retry(AreClosed, 40) end) =:= ok orelse
+    mqctl_errors:fail("some connections are still open"),
     length(Pids).

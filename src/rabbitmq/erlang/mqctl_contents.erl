@@ -1,6 +1,6 @@
-%% What a cluster stores: its virtual hosts, its durable queues and their messages. mqctl reads this before and after
-%% every change, so it has to be fast. The interpreter is slow, which is why the code works on whole lists with compiled
-%% functions, and why it describes queues in groups.
+%% What a cluster stores: its virtual hosts, its durable queues and their messages. mqctl reads this
+%% before and after every change, so it has to be fast. The interpreter is slow, which is why the
+%% code works on whole lists with compiled functions, and why it describes queues in groups.
 -module(mqctl_contents).
 
 -export([read/1]).
@@ -11,14 +11,18 @@ read(_Input) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
     Queues = lists:filter(fun amqqueue:is_durable/1, mqctl_queues:shared()),
 
-    Brokers = [ Broker || Broker <- mqctl_versions:members(), lists:member(Broker, [node() | nodes()]) ],
+    Brokers = [ Broker
+                || Broker <- mqctl_versions:members(), lists:member(Broker, [node() | nodes()]) ],
     Counts = lists:foldl(fun maps:merge/2, #{}, [ counts_on(Broker, Queues) || Broker <- Brokers ]),
-    Groups = [ {describe(Group, Counts), Group} || {_Traits, Group} <- group_by(traits(Queues), Queues) ],
+    Groups = [ {describe(Group, Counts), Group}
+               || {_Traits, Group} <- group_by(traits(Queues), Queues) ],
     #{
       brokers => Brokers,
       vhosts => mqctl_text:all_from_bytes(rabbit_vhost:list_names()),
       groups => [ Description || {Description, _} <- Groups ],
-      expiries => expiries(lists:append([ lists:zip(Group, Sizes) || {#{hasTtl := true, counts := Sizes}, Group} <- Groups ])),
+      expiries =>
+          expiries(lists:append([ lists:zip(Group, Sizes)
+                                  || {#{hasTtl := true, counts := Sizes}, Group} <- Groups ])),
       database => mqctl_errors:optional(database, fun() -> database(Brokers) end, #{}),
       %% This comes last, so that it includes every delivery that has affected the counts.
       activity => mqctl_activity:sample(#{})
@@ -72,14 +76,20 @@ describe([First | _] = Queues, Counts) ->
       hasTtl => HasAny([<<"message-ttl">>]),
       hasLimit => HasAny([<<"max-length">>, <<"max-length-bytes">>]),
       hasDeadLetterExchange => HasAny([<<"dead-letter-exchange">>]),
-      names => mqctl_text:all_from_bytes(mqctl_columns:match(Resources, {{resource, '_', '_', '$1'}, [], ['$1']})),
+      names => mqctl_text:all_from_bytes(
+                 mqctl_columns:match(Resources, {{resource, '_', '_', '$1'}, [], ['$1']})),
       counts => mqctl_columns:lookup(Resources, Counts, null)
      }.
 
 
-%% The seconds until each queue's oldest message expires. This takes a call per queue, so it only covers the longest ones.
+%% The seconds until each queue's oldest message expires. This takes a call per queue, so it only
+%% covers the longest ones.
 expiries(Counted) ->
-    Longest = lists:sublist(lists:sort(mqctl_columns:match(Counted, {{'$1', ['$2', '_']}, [{'>', '$2', 0}], [{{{'-', 0, '$2'}, '$1'}}]})), 100),
+    Longest = lists:sublist(
+                lists:sort(mqctl_columns:match(
+                             Counted,
+                             {{'$1', ['$2', '_']}, [{'>', '$2', 0}], [{{{'-', 0, '$2'}, '$1'}}]})),
+                100),
     Now = os:system_time(millisecond),
     [ [hd(mqctl_text:resource_names([amqqueue:get_name(Queue)])), max(Time - Now, 0) div 1000]
       || {_, Queue} <- Longest,
@@ -94,18 +104,23 @@ counts_on(Broker, Queues) ->
     Counters = [fun() -> classic_counts(Broker, Queues) end,
                 fun() -> quorum_counts(Broker, Queues) end,
                 fun() -> stream_counts(Broker) end],
-    maps:from_list(lists:append([ Counts || Counter <- Counters, Counts <- [mqctl_errors:or_null(Counter)], Counts =/= null ])).
+    maps:from_list(lists:append([ Counts
+                                  || Counter <- Counters,
+                                     Counts <- [mqctl_errors:or_null(Counter)],
+                                     Counts =/= null ])).
 
 
 %% Only persistent messages count, because a restart drops the others.
 classic_counts(Broker, Queues) ->
     Pids = lists:map(fun amqqueue:get_pid/1, Queues),
-    Local = mqctl_columns:match(Pids, {'$1', [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Broker}}], ['$1']}),
+    Local = mqctl_columns:match(
+              Pids, {'$1', [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Broker}}], ['$1']}),
     Streams = lists:map(fun amqqueue:get_pid/1, mqctl_queues:streams()),
 
     %% `delegate` skips a queue that fails, whereas `rabbit_amqqueue:info` would fail with it.
     Question = {info, [name, messages_persistent, messages_unacknowledged, consumers]},
-    {Answers, _Failures} = ask(Broker, delegate, invoke, [Local -- Streams, {gen_server2, call, [Question, 2000]}]),
+    {Answers, _Failures} =
+        ask(Broker, delegate, invoke, [Local -- Streams, {gen_server2, call, [Question, 2000]}]),
 
     Answer = {'_', {ok, [{name, '$1'}, {'_', '$2'}, {'_', '$3'}, {'_', '$4'}]}},
     mqctl_columns:match(Answers, {Answer, [], [{{'$1', [{'-', '$2', '$3'}, '$4']}}]}).
@@ -114,21 +129,34 @@ classic_counts(Broker, Queues) ->
 %% A follower may not have applied its log yet, and would report too few messages.
 quorum_counts(Broker, Queues) ->
     States = ask(Broker, ets, tab2list, [ra_state]),
-    Leaders = mqctl_columns:match(States, {'$1', [{'=:=', {element, 2, '$1'}, leader}], [{element, 1, '$1'}]}),
+    Leaders =
+        mqctl_columns:match(States,
+                            {'$1', [{'=:=', {element, 2, '$1'}, leader}], [{element, 1, '$1'}]}),
 
-    Rows = lists:zip(lists:map(fun amqqueue:get_pid/1, Queues), lists:map(fun amqqueue:get_name/1, Queues)),
-    ByServer = maps:from_list(mqctl_columns:match(Rows, {{{'$1', '_'}, '$2'}, [], [{{'$1', '$2'}}]})),
+    Rows = lists:zip(lists:map(fun amqqueue:get_pid/1, Queues),
+                     lists:map(fun amqqueue:get_name/1, Queues)),
+    ByServer =
+        maps:from_list(mqctl_columns:match(Rows, {{{'$1', '_'}, '$2'}, [], [{{'$1', '$2'}}]})),
     {Names, Resources} = lists:unzip(maps:to_list(maps:with(Leaders, ByServer))),
 
     Each = fun(Value) -> lists:duplicate(length(Names), Value) end,
-    Answers = ask(Broker, lists, zipwith3, [fun ra:local_query/3, lists:zip(Names, Each(Broker)), Each(fun rabbit_fifo:query_stat/1), Each(2000)]),
-    mqctl_columns:match(lists:zip(Resources, Answers), {{'$1', {ok, {'_', {'$2', '$3'}}, '_'}}, [], [{{'$1', ['$2', '$3']}}]}).
+    Answers = ask(Broker,
+                  lists,
+                  zipwith3,
+                  [fun ra:local_query/3,
+                   lists:zip(Names, Each(Broker)),
+                   Each(fun rabbit_fifo:query_stat/1),
+                   Each(2000)]),
+    mqctl_columns:match(lists:zip(Resources, Answers),
+                        {{'$1', {ok, {'_', {'$2', '$3'}}, '_'}}, [], [{{'$1', ['$2', '$3']}}]}).
 
 
-%% For a stream, this is the number of messages ever written, which neither consumers nor retention can reduce.
+%% For a stream, this is the number of messages ever written, which neither consumers nor retention
+%% can reduce.
 stream_counts(Broker) ->
     Counters = maps:to_list(mqctl_versions:stream_counters(Broker)),
-    mqctl_columns:match(Counters, {{{osiris_writer, '$1'}, #{offset => '$2'}}, [], [{{'$1', [{'+', '$2', 1}, 0]}}]}).
+    mqctl_columns:match(
+      Counters, {{{osiris_writer, '$1'}, #{offset => '$2'}}, [], [{{'$1', [{'+', '$2', 1}, 0]}}]}).
 
 
 ask(Broker, Module, Function, Arguments) ->

@@ -35,7 +35,8 @@ changes(Before, After, Seconds) ->
     %% A counter that went down was reset, so report no increase.
     Starts = lists:zipwith(fun erlang:min/2, Before, After),
     Increase = {'-', '$2', '$1'},
-    mqctl_columns:match(lists:zip(Starts, After), {{'$1', '$2'}, [], [['$2', Increase, {'*', Increase, 1 / Seconds}]]}).
+    mqctl_columns:match(lists:zip(Starts, After),
+                        {{'$1', '$2'}, [], [['$2', Increase, {'*', Increase, 1 / Seconds}]]}).
 
 
 %% The connection count and message rates. Takes half a second if clients are connected.
@@ -47,6 +48,13 @@ activity() ->
         Connections ->
             Before = read(),
             {Microseconds, After} = timer:tc(fun() -> timer:sleep(500), read() end),
-            Rate = fun(Name) -> (map_get(Name, After) - map_get(Name, Before)) * 1000000 / Microseconds end,
-            #{connections => Connections, published => Rate(published), delivered => Rate(delivered)}
+            Rate = fun(Name) ->
+                           (map_get(Name, After) - map_get(Name, Before)) * 1000000 / Microseconds
+                   end,
+            #{
+              connections => Connections,
+              published => Rate(published),
+              delivered =>
+                  Rate(delivered)
+             }
     end.

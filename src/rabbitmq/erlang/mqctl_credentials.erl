@@ -5,7 +5,13 @@
 -module(mqctl_credentials).
 
 -export([disclose/1, change_password/1, open_users/1]).
--export([accepts/2, restricts_login/1, backends/0, password_backends/2, fingerprint/1, next_cookie/0, is_created_by_mqctl/1]).
+-export([accepts/2,
+         restricts_login/1,
+         backends/0,
+         password_backends/2,
+         fingerprint/1,
+         next_cookie/0,
+         is_created_by_mqctl/1]).
 
 
 %% The broker's current Erlang cookie and the password it was started with, each as base64 or
@@ -14,7 +20,8 @@
 disclose(_Input) ->
     #{
       cookie => base64:encode(atom_to_binary(erlang:get_cookie(), utf8)),
-      password => mqctl_errors:or_null(fun() -> base64:encode(iolist_to_binary(initial_password())) end)
+      password =>
+          mqctl_errors:or_null(fun() -> base64:encode(iolist_to_binary(initial_password())) end)
      }.
 
 
@@ -50,32 +57,41 @@ open_users(#{<<"guesses">> := Guesses}) ->
 %% Checks only the internal backend, and logs nothing.
 -spec accepts(binary(), binary()) -> boolean().
 accepts(Username, Password) ->
-    element(1, rabbit_auth_backend_internal:user_login_authentication(Username, [{password, Password}])) =:= ok.
+    element(
+      1,
+      rabbit_auth_backend_internal:user_login_authentication(Username, [{password, Password}])) =:=
+    ok.
 
 
 %% Whether a login from another pod takes more than a password that the internal backend accepts.
 -spec restricts_login(binary()) -> boolean().
 restricts_login(Username) ->
     Setting = fun(Key) -> application:get_env(rabbit, Key, []) end,
-    Authorizers = lists:flatten([ Modules || {rabbit_auth_backend_internal, Modules} <- Setting(auth_backends) ]),
+    Authorizers =
+        lists:flatten([ Modules
+                        || {rabbit_auth_backend_internal, Modules} <- Setting(auth_backends) ]),
     lists:member(true,
                  [Authorizers -- [rabbit_auth_backend_internal] =/= [],
                   not lists:member('PLAIN', Setting(auth_mechanisms)),
                   lists:member(Username, Setting(loopback_users)),
                   Setting(proxy_protocol),
-                  Setting(tcp_listeners) =:= [] andalso lists:member({fail_if_no_peer_cert, true}, Setting(ssl_options))]).
+                  Setting(tcp_listeners) =:= [] andalso
+                  lists:member({fail_if_no_peer_cert, true}, Setting(ssl_options))]).
 
 
 -spec backends() -> [module()].
 backends() ->
     {ok, Backends} = application:get_env(rabbit, auth_backends),
-    Cached = application:get_env(rabbitmq_auth_backend_cache, cached_backend, rabbit_auth_backend_internal),
+    Cached = application:get_env(rabbitmq_auth_backend_cache,
+                                 cached_backend,
+                                 rabbit_auth_backend_internal),
     password_backends(Backends, Cached).
 
 
 %% The modules that check passwords. The second module in a pair only handles authorization, and the
 %% cache resolves to `Cached`.
--spec password_backends([module() | {module(), term()}], module() | {module(), term()}) -> [module()].
+-spec password_backends([module() | {module(), term()}], module() | {module(), term()}) ->
+          [module()].
 password_backends(Backends, Cached) ->
     [ case authenticator(Backend) of
           rabbit_auth_backend_cache -> authenticator(Cached);

@@ -23,7 +23,8 @@ write(#{<<"id">> := Id}) ->
     ok = filelib:ensure_dir(path()),
     case file:write_file(path(), Id, [sync]) of
         ok -> ok;
-        {error, Reason} -> mqctl_errors:fail("cannot write to the volume: ~ts", [file:format_error(Reason)])
+        {error, Reason} ->
+            mqctl_errors:fail("cannot write to the volume: ~ts", [file:format_error(Reason)])
     end.
 
 
@@ -32,4 +33,6 @@ write(#{<<"id">> := Id}) ->
 %% ID and therefore the file name.
 path() ->
     Cluster = erlang:phash2(rabbit_runtime_parameters:value_global(internal_cluster_id)),
-    filename:join([mqctl_versions:data_dir(), "msg_stores", "mqctl-data-id-" ++ integer_to_list(Cluster)]).
+    filename:join([mqctl_versions:data_dir(),
+                   "msg_stores",
+                   "mqctl-data-id-" ++ integer_to_list(Cluster)]).

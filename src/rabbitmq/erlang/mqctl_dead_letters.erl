@@ -1,7 +1,8 @@
 %% Where dead letters go, and which queues can drop them when a broker stops.
 %%
-%% By default RabbitMQ dead-letters at most once: it removes a message from its queue without waiting for the target. While a
-%% broker stops or starts, the target may be down or have no leader, and the message is lost.
+%% By default RabbitMQ dead-letters at most once: it removes a message from its queue without
+%% waiting for the target. While a broker stops or starts, the target may be down or have no leader,
+%% and the message is lost.
 -module(mqctl_dead_letters).
 
 -export([at_risk/1, describe/2, is_at_most_once/2, route/3, matches_topic/2]).
@@ -15,18 +16,27 @@
 at_risk(#{<<"limit">> := Limit}) ->
     %% One search covers the arguments and the policies, and is much faster than `settings`.
     Word = binary:compile_pattern(<<"dead-letter-exchange">>),
-    Candidates = [ Queue || rabbit:is_running(), Queue <- mqctl_queues:shared(), binary:match(term_to_binary(Queue), Word) =/= nomatch ],
-    Unsafe = [ {Queue, Settings} || Queue <- Candidates, Settings <- [mqctl_queues:settings(Queue)], is_at_most_once(Queue, Settings) ],
+    Candidates = [ Queue
+                   || rabbit:is_running(),
+                      Queue <- mqctl_queues:shared(),
+                      binary:match(term_to_binary(Queue), Word) =/= nomatch ],
+    Unsafe = [ {Queue, Settings}
+               || Queue <- Candidates,
+                  Settings <- [mqctl_queues:settings(Queue)],
+                  is_at_most_once(Queue, Settings) ],
 
     Deadline = erlang:monotonic_time(millisecond) + 2000,
     Rows = [ {messages(Counts), Queue}
-             || {Queue, Settings} <- Unsafe, Counts <- [counts_before(Deadline, Queue)], is_in_use(Counts, Settings) ],
+             || {Queue, Settings} <- Unsafe,
+                Counts <- [counts_before(Deadline, Queue)],
+                is_in_use(Counts, Settings) ],
 
     {Counted, Uncounted} = lists:partition(fun({Messages, _}) -> Messages =/= null end, Rows),
     Fullest = lists:sublist(lists:reverse(lists:keysort(1, Counted)) ++ Uncounted, Limit),
     #{
       total => length(Rows),
-      queues => [ #{vhost => Vhost, name => Name, messages => Messages} || {Messages, Queue} <- Fullest, [Vhost, Name] <- [mqctl_queues:names(Queue)] ]
+      queues => [ #{vhost => Vhost, name => Name, messages => Messages}
+                  || {Messages, Queue} <- Fullest, [Vhost, Name] <- [mqctl_queues:names(Queue)] ]
      }.
 
 
@@ -43,17 +53,20 @@ messages(null) -> null.
 
 %% Any message may have its own TTL, and any consumer may reject one. A queue with a message TTL is
 %% a delay queue even while it's empty.
-is_in_use(#{ready := 0, unacked := 0, consumers := 0}, Settings) -> is_map_key(<<"message-ttl">>, Settings);
+is_in_use(#{ready := 0, unacked := 0, consumers := 0}, Settings) ->
+    is_map_key(<<"message-ttl">>, Settings);
 is_in_use(_Counts, _Settings) -> true.
 
 
-%% What it takes to make this queue dead-letter at least once. `null` if it does already, or has no dead-letter exchange.
+%% What it takes to make this queue dead-letter at least once. `null` if it does already, or has no
+%% dead-letter exchange.
 -spec describe(queue(), map()) -> map() | null.
 describe(Queue, Settings) ->
     case is_at_most_once(Queue, Settings) of
         true ->
             Policy = policy(Queue),
-            Strategy = rabbit_misc:table_lookup(amqqueue:get_arguments(Queue), <<"x-dead-letter-strategy">>),
+            Strategy = rabbit_misc:table_lookup(amqqueue:get_arguments(Queue),
+                                                <<"x-dead-letter-strategy">>),
             #{
               hasStrategyArgument => Strategy =:= {longstr, <<"at-most-once">>},
               policyPriority => maps:get(priority, Policy, null),
@@ -69,7 +82,9 @@ describe(Queue, Settings) ->
 is_at_most_once(Queue, #{<<"dead-letter-exchange">> := _} = Settings) ->
     case mqctl_queues:type(Queue) of
         classic -> true;
-        quorum -> {maps:get(<<"dead-letter-strategy">>, Settings, none), overflow(Queue, Settings)} =/= {<<"at-least-once">>, <<"reject-publish">>};
+        quorum ->
+            {maps:get(<<"dead-letter-strategy">>, Settings, none), overflow(Queue, Settings)} =/=
+            {<<"at-least-once">>, <<"reject-publish">>};
         _ -> false
     end;
 is_at_most_once(_Queue, _Settings) ->
@@ -95,32 +110,42 @@ to_map(Pairs) ->
     maps:from_list(rabbit_data_coercion:to_proplist(Pairs)).
 
 
-%% The names of the queues that a dead-letter exchange leads to. If the route is certain, each of them gets every message. Otherwise
-%% that depends on the message, as it does when `Key` is `undefined` and each message keeps its own routing key.
+%% The names of the queues that a dead-letter exchange leads to. If the route is certain, each of
+%% them gets every message. Otherwise that depends on the message, as it does when `Key` is
+%% `undefined` and each message keeps its own routing key.
 -spec route(binary(), binary(), binary() | undefined) -> {certain | uncertain, [binary()]}.
 route(Vhost, Exchange, Key) ->
-    {Certainty, Names, _Seen} = follow(rabbit_misc:r(Vhost, exchange, Exchange), Key, {certain, [], []}),
+    {Certainty, Names, _Seen} =
+        follow(rabbit_misc:r(Vhost, exchange, Exchange), Key, {certain, [], []}),
     {Certainty, lists:usort(Names)}.
 
 
 follow({resource, _, queue, Name}, _Key, {Certainty, Names, Seen}) ->
     {Certainty, [Name | Names], Seen};
 follow({resource, Vhost, exchange, <<>>}, undefined, {_, Names, Seen}) ->
-    {uncertain, [ Name || {resource, Home, _, Name} <- lists:map(fun amqqueue:get_name/1, mqctl_queues:shared()), Home =:= Vhost ] ++ Names, Seen};
+    {uncertain,
+     [ Name
+       || {resource, Home, _, Name} <- lists:map(fun amqqueue:get_name/1, mqctl_queues:shared()),
+          Home =:= Vhost ] ++ Names,
+     Seen};
 follow({resource, _, exchange, <<>>}, Key, {Certainty, Names, Seen}) ->
     {Certainty, [Key | Names], Seen};
 follow(Name, Key, {Certainty, Names, Seen} = Found) ->
     case not lists:member(Name, Seen) andalso rabbit_exchange:lookup(Name) of
         {ok, Exchange} ->
             {HopCertainty, Matches} = destinations(element(3, Exchange), Name, Key),
-            Alternate = [ Other || HopCertainty =:= uncertain orelse Matches =:= [], Other <- alternate(Name, Exchange) ],
+            Alternate = [ Other
+                          || HopCertainty =:= uncertain orelse Matches =:= [],
+                             Other <- alternate(Name, Exchange) ],
 
             Next =
                 case HopCertainty of
                     certain -> {Certainty, Names, [Name | Seen]};
                     uncertain -> {uncertain, Names, [Name | Seen]}
                 end,
-            lists:foldl(fun(Destination, Sofar) -> follow(Destination, Key, Sofar) end, Next, Matches ++ Alternate);
+            lists:foldl(fun(Destination, Sofar) -> follow(Destination, Key, Sofar) end,
+                        Next,
+                        Matches ++ Alternate);
         _ ->
             Found
     end.
@@ -129,7 +154,9 @@ follow(Name, Key, {Certainty, Names, Seen} = Found) ->
 destinations(direct, Exchange, Key) when is_binary(Key) ->
     {certain, rabbit_router:match_routing_key(Exchange, [Key])};
 destinations(topic, Exchange, Key) when is_binary(Key) ->
-    {certain, [ To || {binding, _, Pattern, To, _} <- rabbit_binding:list_for_source(Exchange), matches_topic(Pattern, Key) ]};
+    {certain, [ To
+                || {binding, _, Pattern, To, _} <- rabbit_binding:list_for_source(Exchange),
+                   matches_topic(Pattern, Key) ]};
 destinations(fanout, Exchange, _Key) ->
     {certain, [ To || {binding, _, _, To, _} <- rabbit_binding:list_for_source(Exchange) ]};
 destinations(_Type, Exchange, _Key) ->
@@ -145,8 +172,12 @@ alternate({resource, Vhost, _, _}, Exchange) ->
 %% with many `#`.
 -spec matches_topic(binary(), binary()) -> boolean().
 matches_topic(Pattern, Key) ->
-    Step = fun(<<"#">>, Suffixes) -> lists:usort([ lists:nthtail(Count, Rest) || Rest <- Suffixes, Count <- lists:seq(0, length(Rest)) ]);
-              (Expected, Suffixes) -> [ Rest || [Word | Rest] <- Suffixes, Expected =:= Word orelse Expected =:= <<"*">> ]
+    Step = fun(<<"#">>, Suffixes) ->
+                   lists:usort([ lists:nthtail(Count, Rest)
+                                 || Rest <- Suffixes, Count <- lists:seq(0, length(Rest)) ]);
+              (Expected, Suffixes) ->
+                   [ Rest
+                     || [Word | Rest] <- Suffixes, Expected =:= Word orelse Expected =:= <<"*">> ]
            end,
     lists:member([], lists:foldl(Step, [words(Key)], words(Pattern))).
 

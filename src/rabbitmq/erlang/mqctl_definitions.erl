@@ -8,16 +8,21 @@
 export(_Input) ->
     require_running(),
     Definitions = all_definitions(),
-    Sections = [ [rabbit_json:encode(rabbit_data_coercion:to_binary(Key)), ":", encode_section(Value)] || {Key, Value} <- maps:to_list(Definitions) ],
+    Sections =
+        [ [rabbit_json:encode(rabbit_data_coercion:to_binary(Key)), ":", encode_section(Value)]
+          || {Key, Value} <- maps:to_list(Definitions) ],
     Json = iolist_to_binary(["{", lists:join(",", Sections), "}"]),
 
     %% RabbitMQ 3.10 encodes invalid UTF-8 as U+FFFD, which would silently change a routing key.
-    replacements(Json) =:= 0 orelse replacements(Json) =:= replacements(term_to_binary(Definitions)) orelse
-    mqctl_errors:fail("RabbitMQ cannot export its definitions: a name or routing key is not valid UTF-8"),
+    replacements(Json) =:= 0 orelse
+    replacements(Json) =:= replacements(term_to_binary(Definitions)) orelse
+    mqctl_errors:fail(
+      "RabbitMQ cannot export its definitions: a name or routing key is not valid UTF-8"),
     {json, Json}.
 
 
-%% The encoder's intermediate lists take several times the memory of the definitions, so it gets a few entries at a time.
+%% The encoder's intermediate lists take several times the memory of the definitions, so it gets a
+%% few entries at a time.
 encode_section([#{} | _] = Entries) -> ["[", encode_entries(Entries), "]"];
 encode_section(Value) -> rabbit_json:encode(Value).
 
@@ -39,7 +44,8 @@ all_definitions() ->
         error:Reason:Stack ->
             lists:keymember(runtime_parameter_definition, 2, Stack) andalso
             mqctl_errors:fail(
-              "RabbitMQ cannot export its definitions: 3.10 fails on parameters such as `federation-upstream-set`"),
+              "RabbitMQ cannot export its definitions: "
+              "3.10 fails on parameters such as `federation-upstream-set`"),
             erlang:raise(error, Reason, Stack)
     end.
 
@@ -52,7 +58,9 @@ replacements(Bytes) ->
 -spec import(map()) -> ok.
 import(#{<<"definitions">> := Definitions, <<"administrator">> := Administrator}) ->
     require_running(),
-    New = [ Name || #{<<"name">> := Name} <- maps:get(<<"vhosts">>, Definitions, []), not rabbit_vhost:exists(Name) ],
+    New = [ Name
+            || #{<<"name">> := Name} <- maps:get(<<"vhosts">>, Definitions, []),
+               not rabbit_vhost:exists(Name) ],
     Result = try_import(Definitions),
 
     %% A failed import may have created them too, and the next attempt won't see them as new.
@@ -80,7 +88,8 @@ reason_text(Reason) ->
 
 
 %% Retries a rejected import piece by piece, because most RabbitMQ errors don't identify the entry.
--spec find_refused(map()) -> #{kind := binary(), position := non_neg_integer(), reason := binary()} | null.
+-spec find_refused(map()) ->
+          #{kind := binary(), position := non_neg_integer(), reason := binary()} | null.
 find_refused(#{<<"definitions">> := Definitions}) ->
     require_running(),
     Kinds = [<<"vhosts">>,
@@ -107,7 +116,8 @@ find_refused([Kind | Later], Definitions, Header) ->
 
 
 %% Bisects a rejected list down to one entry. `First` is the offset of `Entries` in the full list.
--spec first_refused(fun((list()) -> ok | {error, term()}), list(), non_neg_integer()) -> {non_neg_integer(), term()} | none.
+-spec first_refused(fun((list()) -> ok | {error, term()}), list(), non_neg_integer()) ->
+          {non_neg_integer(), term()} | none.
 first_refused(Import, Entries, First) ->
     case Import(Entries) of
         ok ->
@@ -136,7 +146,8 @@ delete(#{<<"entries">> := Entries}) ->
     [ deletable_queue(Entry) || #{<<"kind">> := <<"queues">>} = Entry <- Entries ],
 
     %% Parameters go first, because a shovel would redeclare its queues.
-    {Parameters, Others} = lists:partition(fun(#{<<"kind">> := Kind}) -> Kind =:= <<"parameters">> end, Entries),
+    {Parameters, Others} =
+        lists:partition(fun(#{<<"kind">> := Kind}) -> Kind =:= <<"parameters">> end, Entries),
     Delete = fun(#{<<"kind">> := Kind, <<"names">> := Names} = Entry) ->
                      mqctl_limits:safe_point(),
                      may_exist(Kind, Names) andalso delete(Kind, Names, Entry, <<"mqctl">>)
@@ -150,7 +161,8 @@ may_exist(<<"global_parameters">>, _Names) ->
     true;
 may_exist(<<"users">>, [User]) ->
     rabbit_auth_backend_internal:lookup_user(User) =/= {error, not_found};
-may_exist(Kind, [Vhost, User | _]) when Kind =:= <<"permissions">>; Kind =:= <<"topic_permissions">> ->
+may_exist(Kind,
+          [Vhost, User | _]) when Kind =:= <<"permissions">>; Kind =:= <<"topic_permissions">> ->
     rabbit_vhost:exists(Vhost) andalso may_exist(<<"users">>, [User]);
 may_exist(_Kind, [Vhost | _]) ->
     rabbit_vhost:exists(Vhost).
@@ -158,16 +170,24 @@ may_exist(_Kind, [Vhost | _]) ->
 
 delete(<<"parameters">>, [Vhost, Component, Name], _Entry, By) ->
     rabbit_runtime_parameters:clear(Vhost, Component, Name, By);
-delete(<<"bindings">>, [Vhost, Source, Type, Destination, Key], #{<<"arguments">> := Arguments}, By) ->
+delete(<<"bindings">>,
+       [Vhost, Source, Type, Destination, Key],
+       #{<<"arguments">> := Arguments},
+       By) ->
     Exchange = rabbit_misc:r(Vhost, exchange, Source),
     Target = rabbit_misc:r(Vhost, binary_to_atom(Type, utf8), Destination),
     [ rabbit_binding:remove(Binding, By)
-      || {binding, _, ItsKey, _, Table} = Binding <- rabbit_binding:list_for_source_and_destination(Exchange, Target),
+      || {binding, _, ItsKey, _, Table} = Binding <- rabbit_binding:list_for_source_and_destination(
+                                                       Exchange, Target),
          ItsKey =:= Key,
          as_in_json(Table) == Arguments ];
 delete(<<"queues">>, _Names, #{<<"inUse">> := InUse} = Entry, By) ->
-    %% The queue has no bindings now, so this second check is the one that counts. A classic queue checks once more itself.
-    [ rabbit_amqqueue:delete(Queue, false, mqctl_queues:type(Queue) =:= classic andalso not InUse, By)
+    %% The queue has no bindings now, so this second check is the one that counts. A classic queue
+    %% checks once more itself.
+    [ rabbit_amqqueue:delete(Queue,
+                             false,
+                             mqctl_queues:type(Queue) =:= classic andalso not InUse,
+                             By)
       || Queue <- deletable_queue(Entry) ];
 delete(<<"exchanges">>, [Vhost, Name], _Entry, By) ->
     rabbit_exchange:delete(rabbit_misc:r(Vhost, exchange, Name), false, By);
@@ -182,7 +202,8 @@ delete(<<"permissions">>, [Vhost, User], _Entry, By) ->
 delete(<<"users">>, [User], _Entry, By) ->
     rabbit_auth_backend_internal:delete_user(User, By);
 delete(<<"vhosts">>, [Vhost], Entry, By) ->
-    lists:member(Vhost, lists:map(fun amqqueue:get_vhost/1, mqctl_queues:all())) andalso refuse(Entry),
+    lists:member(Vhost, lists:map(fun amqqueue:get_vhost/1, mqctl_queues:all())) andalso
+    refuse(Entry),
     rabbit_vhost:delete(Vhost, By).
 
 
@@ -199,7 +220,8 @@ deletable_queue(#{<<"names">> := [Vhost, Name], <<"inUse">> := InUse} = Entry) -
 
 %% Stream counts lag by a few seconds, so they can't prove that a stream is unused.
 is_unused(Queue) ->
-    mqctl_queues:type(Queue) =/= stream andalso mqctl_queues:counts(Queue) =:= #{ready => 0, unacked => 0, consumers => 0}.
+    mqctl_queues:type(Queue) =/= stream andalso
+    mqctl_queues:counts(Queue) =:= #{ready => 0, unacked => 0, consumers => 0}.
 
 
 refuse(#{<<"description">> := Description}) ->
@@ -207,7 +229,8 @@ refuse(#{<<"description">> := Description}) ->
 
 
 as_in_json([]) -> #{};
-as_in_json(Table) -> rabbit_json:decode(iolist_to_binary(rabbit_json:encode(rabbit_misc:amqp_table(Table)))).
+as_in_json(Table) ->
+    rabbit_json:decode(iolist_to_binary(rabbit_json:encode(rabbit_misc:amqp_table(Table)))).
 
 
 require_running() ->

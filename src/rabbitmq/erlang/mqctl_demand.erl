@@ -1,4 +1,5 @@
-%% The limits that this broker puts on clients, and how much of each they use. Both are keyed by setting.
+%% The limits that this broker puts on clients, and how much of each they use. Both are keyed by
+%% setting.
 -module(mqctl_demand).
 
 -export([limits/0, read/0]).
@@ -7,20 +8,34 @@
 %% Leaves out what is unlimited. A deprecated feature that is denied has a limit of zero.
 -spec limits() -> #{atom() => non_neg_integer()}.
 limits() ->
-    Keys = [connection_max, ranch_connection_max, channel_max, channel_max_per_node, consumer_max_per_channel, consumer_timeout, max_message_size, cluster_queue_limit],
-    Numbers = [ {Key, Limit} || Key <- Keys, {ok, Limit} <- [application:get_env(rabbit, Key)], is_integer(Limit), Limit >= 0 ],
-    Denied = [ {Feature, 0} || Feature <- [transient_nonexcl_queues, global_qos], rabbit_feature_flags:is_enabled(Feature, non_blocking) =:= true ],
+    Keys = [connection_max, ranch_connection_max, channel_max, channel_max_per_node,
+            consumer_max_per_channel, consumer_timeout, max_message_size, cluster_queue_limit],
+    Numbers = [ {Key, Limit}
+                || Key <- Keys,
+                   {ok, Limit} <- [application:get_env(rabbit, Key)],
+                   is_integer(Limit),
+                   Limit >= 0 ],
+    Denied = [ {Feature, 0}
+               || Feature <- [transient_nonexcl_queues, global_qos],
+                  rabbit_feature_flags:is_enabled(Feature, non_blocking) =:= true ],
     maps:from_list((Numbers -- [{channel_max, 0}]) ++ Denied).
 
 
 %% Each number is a lower bound.
 -spec read() -> #{atom() => non_neg_integer()}.
 read() ->
-    Connections = lists:max([0 | [ length(ranch:procs(Listener, connections)) || {{acceptor, _, _} = Listener, _} <- ranch_server:get_listener_sups() ]]),
+    Connections =
+        lists:max(
+          [0 | [ length(ranch:procs(Listener, connections))
+                 || {{acceptor, _, _} = Listener, _} <- ranch_server:get_listener_sups() ]]),
     Channels = ets:select(channel_created, [{{'_', '$1'}, [], ['$1']}]),
-    Owners = lists:zipwith(fun proplists:get_value/2, lists:duplicate(length(Channels), connection), Channels),
-    Consuming = mqctl_columns:match(mqctl_channels:local_consumers(), {{'_', '$1', '_', '_'}, [], ['$1']}),
-    Ages = [ maps:get(oldest, Held) || Channel <- mqctl_channels:pending(), Held <- maps:get(held, Channel) ],
+    Owners = lists:zipwith(fun proplists:get_value/2,
+                           lists:duplicate(length(Channels), connection),
+                           Channels),
+    Consuming = mqctl_columns:match(mqctl_channels:local_consumers(),
+                                    {{'_', '$1', '_', '_'}, [], ['$1']}),
+    Ages = [ maps:get(oldest, Held)
+             || Channel <- mqctl_channels:pending(), Held <- maps:get(held, Channel) ],
     Habits = mqctl_errors:or_else(fun() -> maps:get(uses, mqctl_habits:read()) end, []),
     Uses = fun(Habit) -> length(mqctl_columns:match(Habits, {#{habit => Habit}, [], [true]})) end,
     #{
@@ -44,15 +59,22 @@ highest_count(Values) ->
     lists:max([0 | lists:map(fun erlang:length/1, Groups)]).
 
 
-%% Sizes that some message has reached. RabbitMQ 4 keeps a cumulative histogram. Before that, only the
-%% averages of the queues tell.
+%% Sizes that some message has reached. RabbitMQ 4 keeps a cumulative histogram. Before that, only
+%% the averages of the queues tell.
 message_sizes() ->
     case erlang:function_exported(rabbit_msg_size_metrics, prometheus_format, 0) of
         true ->
-            #{message_size_bytes := #{values := Histograms}} = rabbit_msg_size_metrics:prometheus_format(),
-            [ Size || {_, Buckets, Count, Sum} <- Histograms, Count > 0, Size <- [Sum div Count | [ Bound + 1 || {Bound, Within} <- Buckets, Within < Count ]] ];
+            #{message_size_bytes := #{values := Histograms}} =
+                rabbit_msg_size_metrics:prometheus_format(),
+            [ Size
+              || {_, Buckets, Count, Sum} <- Histograms,
+                 Count > 0,
+                 Size <- [Sum div Count | [ Bound +
+                                            1 || {Bound, Within} <- Buckets, Within < Count ]] ];
         false ->
-            Filled = ets:select(queue_coarse_metrics, [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], [{{'$1', '$2'}}]}]),
+            Filled =
+                ets:select(queue_coarse_metrics,
+                           [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], [{{'$1', '$2'}}]}]),
             [ Bytes div Messages
               || {Name, Messages} <- lists:sublist(Filled, 200),
                  {_, Facts, _} <- ets:lookup(queue_metrics, Name),

@@ -31,24 +31,39 @@ candidates(Selection) ->
     Own = mqctl_columns:filter(All, Rows, {{resource, '_', queue, Name}, '$1'}, Guards),
     Records = maps:from_list(lists:zip(lists:map(fun amqqueue:get_name/1, Own), Own)),
 
-    Sizes = ets:select(queue_coarse_metrics, [{{'$1', '_', '_', '$2', '_'}, [], [{{{'-', 0, '$2'}, '$1'}}]}]),
+    Sizes = ets:select(queue_coarse_metrics,
+                       [{{'$1', '_', '_', '$2', '_'}, [], [{{{'-', 0, '$2'}, '$1'}}]}]),
     {_, BySize} = lists:unzip(lists:sort(Sizes)),
     Names = maps:keys(Records),
     Unmeasured = Names -- BySize,
     Largest = lists:sublist(BySize -- (BySize -- Names), 200),
-    #{selection => Selection, count => length(All), records => Records, asked => Largest ++ Unmeasured}.
+    #{
+      selection => Selection,
+      count => length(All),
+      records => Records,
+      asked =>
+          Largest ++ Unmeasured
+     }.
 
 
-%% On a large broker, most queues are idle. Only their names are kept, in case they become active during the sample.
+%% On a large broker, most queues are idle. Only their names are kept, in case they become active
+%% during the sample.
 without_idle(#{selection := Selection, records := Records, asked := Asked} = Candidates) ->
     Configured = lists:append([ configured(Records) || Selection =:= <<"notable">> ]),
     Kept = maps:with(Asked ++ Configured ++ active_in_statistics(), Records),
-    Candidates#{records := Kept, configured => Configured, idle => maps:keys(Records) -- maps:keys(Kept)}.
+    Candidates#{
+      records := Kept,
+      configured => Configured,
+      idle =>
+          maps:keys(Records) -- maps:keys(Kept)
+     }.
 
 
 active_in_statistics() ->
-    NonEmpty = ets:select(queue_coarse_metrics, [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], ['$1']}]),
-    Consumed = ets:select(consumer_created, [{{{'$1', '_', '_'}, '_', '_', '_', '_', '_', '_'}, [], ['$1']}]),
+    NonEmpty = ets:select(queue_coarse_metrics,
+                          [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], ['$1']}]),
+    Consumed = ets:select(consumer_created,
+                          [{{{'$1', '_', '_'}, '_', '_', '_', '_', '_', '_'}, [], ['$1']}]),
     NonEmpty ++ Consumed.
 
 
@@ -63,14 +78,20 @@ ask(Queues, Attempts) when Queues =:= []; Attempts =:= 0 ->
     [];
 ask(Queues, Attempts) ->
     Caller = self(),
-    Ask = fun({_, Queue}) -> Caller ! {self(), mqctl_errors:attempt(fun() -> mqctl_queues:counts(Queue) end), erlang:monotonic_time(millisecond)} end,
+    Ask = fun({_, Queue}) ->
+                  Caller !
+                      {self(),
+                       mqctl_errors:attempt(fun() -> mqctl_queues:counts(Queue) end),
+                       erlang:monotonic_time(millisecond)}
+          end,
     Asker = spawn(lists, foreach, [Ask, Queues]),
 
     Await = fun(_Queue, {silent, Answers}) ->
                     {silent, Answers};
                ({Name, _}, {answering, Answers}) ->
                     receive
-                        {Asker, {ok, Counts}, Time} -> {answering, [{Name, {Counts, Time}} | Answers]};
+                        {Asker, {ok, Counts}, Time} ->
+                            {answering, [{Name, {Counts, Time}} | Answers]};
                         {Asker, {failed, Reason}, Time} ->
                             mqctl_errors:mark_unavailable(messageCounts, Reason),
                             {answering, [{Name, {null, Time}} | Answers]}
@@ -86,14 +107,20 @@ ask(Queues, Attempts) ->
 
 -spec are_empty(map()) -> boolean().
 are_empty(Depths) ->
-    [] =:= [ Counts || {#{ready := Ready, unacked := Unacked} = Counts, _} <- maps:values(Depths), Ready + Unacked > 0 ].
+    [] =:= [ Counts
+             || {#{ready := Ready, unacked := Unacked} = Counts, _} <- maps:values(Depths),
+                Ready + Unacked > 0 ].
 
 
 %% The records of the queues that the selection covers, given the last reading.
 -spec listed(map(), map()) -> #{tuple() => tuple()}.
 listed(#{records := Records, asked := Asked, configured := Configured, idle := Idle}, After) ->
     Unanswered = Asked -- maps:keys(After),
-    InUse = mqctl_columns:match(maps:to_list(After), {{'$1', {'$2', '_'}}, [{'=/=', '$2', {const, #{ready => 0, unacked => 0, consumers => 0}}}], ['$1']}),
+    InUse =
+        mqctl_columns:match(maps:to_list(After),
+                            {{'$1', {'$2', '_'}},
+                             [{'=/=', '$2', {const, #{ready => 0, unacked => 0, consumers => 0}}}],
+                             ['$1']}),
     Active = Unanswered ++ InUse ++ active_in_statistics(),
 
     Woken = Idle -- (Idle -- Active),
@@ -112,7 +139,8 @@ describe(#{selection := Selection, listed := Selected}, Before, After) ->
         true ->
             Queues = maps:values(Selected),
             Known = lists:zipwith(fun maps:merge/2, Rows, configurations(Queues)),
-            [ maps:merge(Row, details(Queue, Row, is_map(Selection))) || {Queue, Row} <- lists:zip(Queues, Known) ];
+            [ maps:merge(Row, details(Queue, Row, is_map(Selection)))
+              || {Queue, Row} <- lists:zip(Queues, Known) ];
         false ->
             Rows
     end.
@@ -122,28 +150,45 @@ describe(#{selection := Selection, listed := Selected}, Before, After) ->
 %% default. Searching all queues in one pass first saves time, unless their arguments are too large
 %% to copy.
 configured(Records) ->
-    Words = binary:compile_pattern([<<"dead-letter-exchange">>, <<"max-length">>, <<"rabbit_quorum_queue">>]),
-    case erlang:external_size(Records) < 16 bsl 20 andalso binary:match(term_to_binary(Records), Words) of
+    Words = binary:compile_pattern(
+              [<<"dead-letter-exchange">>, <<"max-length">>, <<"rabbit_quorum_queue">>]),
+    case erlang:external_size(Records) < 16 bsl 20 andalso
+         binary:match(term_to_binary(Records), Words) of
         nomatch -> [];
-        _ -> [ Name || {Name, Queue} <- maps:to_list(Records), binary:match(term_to_binary(Queue), Words) =/= nomatch ]
+        _ ->
+            [ Name
+              || {Name, Queue} <- maps:to_list(Records),
+                 binary:match(term_to_binary(Queue), Words) =/= nomatch ]
     end.
 
 
 rows(Records, Before, After) ->
     {Names, Queues} = {maps:keys(Records), maps:values(Records)},
-    Types = mqctl_columns:once_per_key(fun(Queue) -> mqctl_queues:type(Queue) end, lists:map(fun amqqueue:get_type/1, Queues), Queues),
-    Answers = maps:from_list(mqctl_columns:match(maps:to_list(After), {{'$1', {'$2', '_'}}, [], [{{'$1', '$2'}}]})),
+    Types = mqctl_columns:once_per_key(fun(Queue) -> mqctl_queues:type(Queue) end,
+                                       lists:map(fun amqqueue:get_type/1, Queues),
+                                       Queues),
+    Answers = maps:from_list(mqctl_columns:match(maps:to_list(After),
+                                                 {{'$1', {'$2', '_'}}, [], [{{'$1', '$2'}}]})),
     Counts = mqctl_columns:lookup(Names, maps:merge(recent_counts(Names), Answers), null),
     Growth = mqctl_columns:lookup(Names, growth(Before, After), null),
 
     Columns = lists:zip3(mqctl_text:resource_names(Names), Types, lists:zip(Counts, Growth)),
-    mqctl_columns:match(Columns, {{'$1', '$2', {'$3', '$4'}}, [], [#{id => '$1', type => '$2', counts => '$3', growth => '$4'}]}).
+    mqctl_columns:match(Columns,
+                        {{'$1', '$2', {'$3', '$4'}},
+                         [],
+                         [#{id => '$1', type => '$2', counts => '$3', growth => '$4'}]}).
 
 
 %% Skips queues that have no statistics yet. Statistics take 2 KB per queue, so they're read one
 %% queue at a time.
 recent_counts(Names) ->
-    maps:from_list([ {Name, #{ready => Ready, unacked => Unacked, consumers => proplists:get_value(consumers, Facts, 0)}}
+    maps:from_list([ {Name,
+                      #{
+                        ready => Ready,
+                        unacked => Unacked,
+                        consumers =>
+                            proplists:get_value(consumers, Facts, 0)
+                       }}
                      || Name <- Names,
                         {_, Ready, Unacked, _, _} <- ets:lookup(queue_coarse_metrics, Name),
                         {_, Facts, _} <- ets:lookup(queue_metrics, Name) ]).
@@ -151,16 +196,28 @@ recent_counts(Names) ->
 
 %% Messages per second, for queues that responded both times.
 growth(Before, After) ->
-    Readings = lists:zip3(maps:keys(After), mqctl_columns:lookup(maps:keys(After), Before, none), maps:values(After)),
-    Pattern = {'$1', {#{ready => '$2', unacked => '$3'}, '$4'}, {#{ready => '$5', unacked => '$6'}, '$7'}},
-    Changes = mqctl_columns:match(Readings, {Pattern, [], [{{'$1', {'-', {'+', '$5', '$6'}, {'+', '$2', '$3'}}, {'-', '$7', '$4'}}}]}),
-    maps:from_list([ {Name, Messages * 1000 / max(Milliseconds, 1)} || {Name, Messages, Milliseconds} <- Changes ]).
+    Readings = lists:zip3(maps:keys(After),
+                          mqctl_columns:lookup(maps:keys(After), Before, none),
+                          maps:values(After)),
+    Pattern = {'$1', {#{ready => '$2', unacked => '$3'}, '$4'},
+                     {#{ready => '$5', unacked => '$6'}, '$7'}},
+    Changes = mqctl_columns:match(
+                Readings,
+                {Pattern,
+                 [],
+                 [{{'$1', {'-', {'+', '$5', '$6'}, {'+', '$2', '$3'}}, {'-', '$7', '$4'}}}]}),
+    maps:from_list([ {Name, Messages * 1000 / max(Milliseconds, 1)}
+                     || {Name, Messages, Milliseconds} <- Changes ]).
 
 
-%% What follows from a queue's type, arguments and policies. Most queues share those with many others.
+%% What follows from a queue's type, arguments and policies. Most queues share those with many
+%% others.
 configurations(Queues) ->
-    Policies = lists:zip(lists:map(fun amqqueue:get_policy/1, Queues), lists:map(fun amqqueue:get_operator_policy/1, Queues)),
-    Keys = lists:zip3(lists:map(fun amqqueue:get_type/1, Queues), lists:map(fun amqqueue:get_arguments/1, Queues), Policies),
+    Policies = lists:zip(lists:map(fun amqqueue:get_policy/1, Queues),
+                         lists:map(fun amqqueue:get_operator_policy/1, Queues)),
+    Keys = lists:zip3(lists:map(fun amqqueue:get_type/1, Queues),
+                      lists:map(fun amqqueue:get_arguments/1, Queues),
+                      Policies),
     mqctl_columns:once_per_key(fun(Queue) -> configuration(Queue) end, Keys, Queues).
 
 
@@ -169,21 +226,31 @@ configuration(Queue) ->
     #{
       settings => Settings,
       atMostOnce => mqctl_dead_letters:describe(Queue, Settings),
-      policies => [ mqctl_text:from_bytes(Policy) || Policy <- [rabbit_policy:name(Queue), rabbit_policy:name_op(Queue)], is_binary(Policy) ]
+      policies => [ mqctl_text:from_bytes(Policy)
+                    || Policy <- [rabbit_policy:name(Queue), rabbit_policy:name_op(Queue)],
+                       is_binary(Policy) ]
      }.
 
 
 details(Queue, Row, IsNamed) ->
     Name = amqqueue:get_name(Queue),
     Counts = map_get(counts, Row),
-    IsUnconsumed = is_map(Counts) andalso map_get(ready, Counts) > 0 andalso map_get(consumers, Counts) =:= 0,
+    IsUnconsumed =
+        is_map(Counts) andalso map_get(ready, Counts) > 0 andalso map_get(consumers, Counts) =:= 0,
     #{
       deadLetterTargets => dead_letter_targets(Name, IsUnconsumed andalso map_get(settings, Row)),
       bindings => [ [mqctl_text:from_bytes(Exchange), mqctl_text:from_bytes(Key)]
                     || IsNamed orelse IsUnconsumed,
-                       {binding, {resource, _, _, Exchange}, Key, _, _} <- rabbit_binding:list_for_destination(Name) ],
-      owner => hd([ hd(mqctl_channels:ids([Owner])) || Owner <- [amqqueue:get_exclusive_owner(Queue)], is_pid(Owner) ] ++ [null]),
-      members => [ [Broker, Role] || IsNamed, map_get(type, Row) =/= other, {Broker, Role} <- mqctl_queues:roles(Queue) ],
+                       {binding,
+                        {resource, _, _, Exchange},
+                        Key,
+                        _,
+                        _} <- rabbit_binding:list_for_destination(Name) ],
+      owner => hd([ hd(mqctl_channels:ids([Owner]))
+                    || Owner <- [amqqueue:get_exclusive_owner(Queue)], is_pid(Owner) ] ++ [null]),
+      members =>
+          [ [Broker, Role]
+            || IsNamed, map_get(type, Row) =/= other, {Broker, Role} <- mqctl_queues:roles(Queue) ],
       autoDelete => amqqueue:is_auto_delete(Queue),
       size => sizes(Name)
      }.
@@ -191,9 +258,12 @@ details(Queue, Row, IsNamed) ->
 
 sizes(Name) ->
     Facts = lists:append([ Statistics || {_, Statistics, _} <- ets:lookup(queue_metrics, Name) ]),
-    [Bytes, Process, BytesInMemory, InMemory] = mqctl_columns:integers([message_bytes, memory, message_bytes_ram, messages_ram], Facts),
+    [Bytes, Process, BytesInMemory, InMemory] =
+        mqctl_columns:integers([message_bytes, memory, message_bytes_ram, messages_ram], Facts),
     #{
-      messages => lists:sum([ Messages || {_, _, _, Messages, _} <- ets:lookup(queue_coarse_metrics, Name) ]),
+      messages =>
+          lists:sum([ Messages
+                      || {_, _, _, Messages, _} <- ets:lookup(queue_coarse_metrics, Name) ]),
       bytes => Bytes,
       memory => Process + BytesInMemory,
       messagesInMemory => InMemory
@@ -202,11 +272,15 @@ sizes(Name) ->
 
 %% The queues that dead letters can reach, or `null` if that depends on the message or on other
 %% exchanges.
-dead_letter_targets(_Name, #{<<"dead-letter-exchange">> := <<>>, <<"dead-letter-routing-key">> := Key}) ->
+dead_letter_targets(_Name,
+                    #{<<"dead-letter-exchange">> := <<>>, <<"dead-letter-routing-key">> := Key}) ->
     [Key];
-dead_letter_targets({resource, Vhost, _, _}, #{<<"dead-letter-exchange">> := Exchange}) when is_binary(Exchange), Exchange =/= <<>> ->
-    Bindings = rabbit_binding:list_for_source(rabbit_misc:r(Vhost, exchange, mqctl_text:to_bytes(Exchange))),
-    Queues = [ mqctl_text:from_bytes(Queue) || {binding, _, _, {resource, _, queue, Queue}, _} <- Bindings ],
+dead_letter_targets({resource, Vhost, _, _}, #{<<"dead-letter-exchange">> := Exchange})
+  when is_binary(Exchange), Exchange =/= <<>> ->
+    Bindings = rabbit_binding:list_for_source(
+                 rabbit_misc:r(Vhost, exchange, mqctl_text:to_bytes(Exchange))),
+    Queues = [ mqctl_text:from_bytes(Queue)
+               || {binding, _, _, {resource, _, queue, Queue}, _} <- Bindings ],
     case length(Queues) =:= length(Bindings) of
         true -> lists:usort(Queues);
         false -> null

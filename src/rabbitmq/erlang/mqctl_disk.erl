@@ -1,7 +1,8 @@
 %% How much of this broker's disk each queue takes.
 %%
-%% RabbitMQ's statistics only add up the bodies of the messages that are still in a queue. Its files can be far larger,
-%% because a quorum queue keeps everything that it has received since its oldest message.
+%% RabbitMQ's statistics only add up the bodies of the messages that are still in a queue. Its files
+%% can be far larger, because a quorum queue keeps everything that it has received since its oldest
+%% message.
 -module(mqctl_disk).
 
 -export([by_queue/1]).
@@ -19,13 +20,17 @@ by_queue(#{selection := Selection, records := Records, asked := Names, listed :=
             Queues = mqctl_columns:lookup(Longest, Records, none),
             measure(Queues ++ (replicated() -- Queues), 3000);
         false ->
-            measure(mqctl_columns:match(mqctl_columns:lookup(Longest, Listed, none), {'$1', [{is_tuple, '$1'}], ['$1']}), 500)
+            measure(mqctl_columns:match(mqctl_columns:lookup(Longest, Listed, none),
+                                        {'$1', [{is_tuple, '$1'}], ['$1']}),
+                    500)
     end.
 
 
 replicated() ->
     Queues = mqctl_queues:all(),
-    [ Queue || {Queue, Type} <- lists:zip(Queues, lists:map(fun amqqueue:get_type/1, Queues)), Type =/= rabbit_classic_queue ].
+    [ Queue
+      || {Queue, Type} <- lists:zip(Queues, lists:map(fun amqqueue:get_type/1, Queues)),
+         Type =/= rabbit_classic_queue ].
 
 
 %% Skips queues that have no directory here, and any that are left when time runs out.
@@ -39,8 +44,8 @@ measure(Queues, Milliseconds) ->
          Bytes =/= null ].
 
 
-%% Bodies that don't fit into the queue's own directory must be in files that it shares with others: the message store of its
-%% virtual host, or the write-ahead log.
+%% Bodies that don't fit into the queue's own directory must be in files that it shares with others:
+%% the message store of its virtual host, or the write-ahead log.
 bytes(Queue) ->
     Directory = directory(mqctl_queues:type(Queue), Queue),
     true = filelib:is_dir(Directory),
@@ -59,6 +64,9 @@ directory(stream, Queue) ->
 
 %% A classic queue may keep transient messages only in memory.
 stored_bodies(Queue) ->
-    Facts = lists:append([ Statistics || {_, Statistics, _} <- ets:lookup(queue_metrics, amqqueue:get_name(Queue)) ]),
-    [All, InMemory, Persistent] = mqctl_columns:integers([message_bytes, message_bytes_ram, message_bytes_persistent], Facts),
+    Facts = lists:append([ Statistics
+                           || {_, Statistics, _} <- ets:lookup(queue_metrics,
+                                                               amqqueue:get_name(Queue)) ]),
+    [All, InMemory, Persistent] =
+        mqctl_columns:integers([message_bytes, message_bytes_ram, message_bytes_persistent], Facts),
     max(Persistent, All - InMemory).

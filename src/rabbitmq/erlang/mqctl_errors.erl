@@ -1,11 +1,19 @@
 %% Error handling and safe error messages. Exception terms can contain passwords and message bodies.
 %%
-%% Any release of RabbitMQ may remove an internal function. That must never look like an empty result
-%% or a silent broker, so other modules use `tolerate` or `or_else` instead of `catch`. A missing
-%% function gets past both, and fails the call unless an `optional` fact contains the damage.
+%% Any release of RabbitMQ may remove an internal function. That must never look like an empty
+%% result or a silent broker, so other modules use `tolerate` or `or_else` instead of `catch`. A
+%% missing function gets past both, and fails the call unless an `optional` fact contains the
+%% damage.
 -module(mqctl_errors).
 
--export([fail/1, fail/2, attempt/1, describe/3, cause/1, cause/2, tolerate/1, or_else/2, or_null/1, retry/2]).
+-export([fail/1, fail/2,
+         attempt/1,
+         describe/3,
+         cause/1, cause/2,
+         tolerate/1,
+         or_else/2,
+         or_null/1,
+         retry/2]).
 -export([optional/3, mark_unavailable/2, with_unavailable/1]).
 
 
@@ -37,16 +45,20 @@ attempt(Work) ->
 describe(throw, {mqctl_failure, Message}, _Stack) ->
     Message;
 describe(_Class, Reason, Stack) ->
-    Callers = [ {Module, Function} || {Module, Function, _, _} <- Stack, not lists:member(Module, [erl_eval, erlang, lists]) ],
+    Callers = [ {Module, Function}
+                || {Module, Function, _, _} <- Stack,
+                   not lists:member(Module, [erl_eval, erlang, lists]) ],
     case {missing_function(Reason, Stack), Callers} of
-        {none, [{Module, Function} | _]} -> iolist_to_binary(io_lib:format("~s in ~s:~s", [cause(Reason), Module, Function]));
+        {none, [{Module, Function} | _]} ->
+            iolist_to_binary(io_lib:format("~s in ~s:~s", [cause(Reason), Module, Function]));
         _ -> cause(Reason, Stack)
     end.
 
 
 %% `known_failure.rs` recognizes this wording.
 missing_function(undef, [{Module, Function, Arguments, _} | _]) when is_list(Arguments) ->
-    iolist_to_binary(io_lib:format("this RabbitMQ version lacks the internal function `~w:~w/~b`", [Module, Function, length(Arguments)]));
+    iolist_to_binary(io_lib:format("this RabbitMQ version lacks the internal function `~w:~w/~b`",
+                                   [Module, Function, length(Arguments)]));
 missing_function({exception, Reason, RemoteStack}, _Stack) ->
     missing_function(Reason, RemoteStack);
 missing_function(_Reason, _Stack) ->
@@ -66,7 +78,8 @@ cause(Reason, Stack) ->
 %% failed".
 -spec cause(term()) -> binary().
 cause({mqctl_failure, Message}) -> Message;
-cause({Wrapper, Inner}) when Wrapper =:= error; Wrapper =:= 'EXIT'; Wrapper =:= badmatch -> cause(Inner);
+cause({Wrapper,
+       Inner}) when Wrapper =:= error; Wrapper =:= 'EXIT'; Wrapper =:= badmatch -> cause(Inner);
 cause(Tuple) when tuple_size(Tuple) > 0 -> cause(element(1, Tuple));
 cause(Atom) when is_atom(Atom) -> atom_to_binary(Atom, utf8);
 cause(_Other) -> <<"unknown reason">>.
@@ -84,7 +97,8 @@ tolerate(Work) ->
     end.
 
 
-%% For reads that are expected to fail at times, for example while the broker is waiting for its peers.
+%% For reads that are expected to fail at times, for example while the broker is waiting for its
+%% peers.
 -spec or_else(fun(() -> Value), Default) -> Value | Default.
 or_else(Read, Default) ->
     case tolerate(Read) of

@@ -7,7 +7,8 @@
 %% The name and the type are elements 2 and 3 of the `exchange` record.
 -spec by_type() -> [{atom(), [tuple()]}].
 by_type() ->
-    Pairs = mqctl_columns:match(rabbit_exchange:list(), {'$1', [], [{{{element, 3, '$1'}, {element, 2, '$1'}}}]}),
+    Pairs = mqctl_columns:match(rabbit_exchange:list(),
+                                {'$1', [], [{{{element, 3, '$1'}, {element, 2, '$1'}}}]}),
     sofs:to_external(sofs:relation_to_family(sofs:relation(Pairs))).
 
 

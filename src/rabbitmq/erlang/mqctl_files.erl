@@ -2,7 +2,12 @@
 %% unnoticed until a client hits it.
 -module(mqctl_files).
 
--export([damaged/0, damaged_in_stream/1, damaged_in_store/1, classic_dir/1, quorum_dirs/1, stream_dir/1]).
+-export([damaged/0,
+         damaged_in_stream/1,
+         damaged_in_store/1,
+         classic_dir/1,
+         quorum_dirs/1,
+         stream_dir/1]).
 -export([make_accessible/1, keep_copy/1, set_aside/1, dir_size/1]).
 
 -type finding() :: {file:filename(), damaged | forbidden}.
@@ -12,16 +17,26 @@
 %% Classic queues detect, drop and log the damage in their own files.
 -spec damaged() -> [map()].
 damaged() ->
-    InStreams = [ describe(Finding, mqctl_queues:names(Stream), mqctl_versions:member_brokers(Stream) =/= [node()])
+    InStreams = [ describe(Finding,
+                           mqctl_queues:names(Stream),
+                           mqctl_versions:member_brokers(Stream) =/= [node()])
                   || Stream <- mqctl_queues:streams(), Finding <- damaged_in_stream(Stream) ],
     InStores = [ describe(Finding, [mqctl_text:from_bytes(Vhost), null], false)
-                 || Tables <- [store_tables()], Vhost <- rabbit_vhost:list_names(), Finding <- damaged_in_store(Vhost, Tables) ],
+                 || Tables <- [store_tables()],
+                    Vhost <- rabbit_vhost:list_names(),
+                    Finding <- damaged_in_store(Vhost, Tables) ],
     InStreams ++ InStores.
 
 
 describe({File, Fault}, [Vhost, Stream], HasCopies) ->
     Path = string:prefix(unicode:characters_to_binary(File), [mqctl_versions:data_dir(), "/"]),
-    #{path => mqctl_text:from_bytes(Path), isForbidden => Fault =:= forbidden, vhost => Vhost, stream => Stream, hasCopies => HasCopies}.
+    #{
+      path => mqctl_text:from_bytes(Path),
+      isForbidden => Fault =:= forbidden,
+      vhost => Vhost,
+      stream => Stream,
+      hasCopies => HasCopies
+     }.
 
 
 %% Reads the start of the oldest 100 segments, the newest one, and their indexes.
@@ -60,18 +75,25 @@ damaged_in_store(Vhost) ->
 
 
 damaged_in_store(Vhost, Tables) ->
-    Store = mqctl_errors:tolerate(fun() -> rabbit_vhost_msg_store:vhost_store_pid(Vhost, msg_store_persistent) end),
+    Store = mqctl_errors:tolerate(
+              fun() -> rabbit_vhost_msg_store:vhost_store_pid(Vhost, msg_store_persistent) end),
     case Tables of
-        #{{Store, rabbit_msg_store_ets_index} := Index, {Store, rabbit_msg_store_cur_file} := Cache} ->
+        #{
+          {Store, rabbit_msg_store_ets_index} := Index, {Store, rabbit_msg_store_cur_file} := Cache
+         } ->
             Dir = filename:join(rabbit_vhost:msg_store_dir_path(Vhost), "msg_store_persistent"),
 
             %% The newest messages are delivered from a cache, and may not be in their file yet.
-            Stored = [ Location || Location <- suspects(Dir, Index), not ets:member(Cache, element(2, Location)) ],
+            Stored = [ Location
+                       || Location <- suspects(Dir, Index),
+                          not ets:member(Cache, element(2, Location)) ],
 
             %% The store may be in the middle of relocating a message, so check twice.
-            Misplaced = [ Location || Location <- Stored, check_message(Dir, Index, Location) =/= [] ],
+            Misplaced = [ Location
+                          || Location <- Stored, check_message(Dir, Index, Location) =/= [] ],
             Misplaced =/= [] andalso timer:sleep(1000),
-            lists:usort(lists:append([ check_message(Dir, Index, Location) || Location <- Misplaced ]));
+            lists:usort(
+              lists:append([ check_message(Dir, Index, Location) || Location <- Misplaced ]));
         _ ->
             []
     end.
@@ -82,8 +104,10 @@ damaged_in_store(Vhost, Tables) ->
 store_tables() ->
     Tables = ets:all(),
     Names = lists:zipwith(fun ets:info/2, Tables, lists:duplicate(length(Tables), name)),
-    maps:from_list([ {{ets:info(Table, owner), Name}, Table}
-                     || {Table, Name} <- lists:zip(Tables, Names), Name =:= rabbit_msg_store_ets_index orelse Name =:= rabbit_msg_store_cur_file ]).
+    maps:from_list(
+      [ {{ets:info(Table, owner), Name}, Table}
+        || {Table, Name} <- lists:zip(Tables, Names),
+           Name =:= rabbit_msg_store_ets_index orelse Name =:= rabbit_msg_store_cur_file ]).
 
 
 %% A record starts with its size and message ID, and ends with the byte 255.
@@ -99,8 +123,10 @@ check_message(Dir, Index, {msg_location, Id, _References, Number, Offset, Size} 
 
 suspects(Dir, Index) ->
     Sizes = maps:from_list([ {Number, filelib:file_size(filename:join(Dir, Name))}
-                             || Name <- filelib:wildcard("*.rdq", Dir), {Number, ".rdq"} <- [string:to_integer(Name)] ]),
-    IsBeyondEnd = {'orelse', {'not', {is_map_key, '$2', {const, Sizes}}}, {'>', {'+', '$3', '$4'}, {map_get, '$2', {const, Sizes}}}},
+                             || Name <- filelib:wildcard("*.rdq", Dir),
+                                {Number, ".rdq"} <- [string:to_integer(Name)] ]),
+    IsBeyondEnd = {'orelse', {'not', {is_map_key, '$2', {const, Sizes}}},
+                             {'>', {'+', '$3', '$4'}, {map_get, '$2', {const, Sizes}}}},
     some_locations(Index, IsBeyondEnd) ++ some_locations(Index, true).
 
 
@@ -159,9 +185,13 @@ stream_dir(Stream) ->
 make_accessible(Path) ->
     case file:read_link_info(Path) of
         {ok, {file_info, _, Type, Access, _, _, _, Mode, _, _, _, _, _, _}} when Type =/= symlink ->
-            Access =:= read_write orelse file:change_mode(Path, Mode bor 8#700) =:= ok orelse
-            mqctl_errors:fail("the broker cannot access `~ts`; fix its ownership to recover it without data loss", [Path]),
-            [ make_accessible(filename:join(Path, Name)) || {ok, Names} <- [file:list_dir(Path)], Name <- Names ];
+            Access =:= read_write orelse
+            file:change_mode(Path, Mode bor 8#700) =:= ok orelse
+            mqctl_errors:fail(
+              "the broker cannot access `~ts`; fix its ownership to recover it without data loss",
+              [Path]),
+            [ make_accessible(filename:join(Path, Name))
+              || {ok, Names} <- [file:list_dir(Path)], Name <- Names ];
         _ ->
             ok
     end.
@@ -188,7 +218,8 @@ set_aside(Path) ->
 copy_path(Path) ->
     Base = filename:dirname(mqctl_versions:data_dir()),
     Time = integer_to_list(erlang:system_time(millisecond)),
-    Copy = filename:join([Base, "mqctl-copy-of-damaged-files", Time, string:prefix(Path, Base ++ "/")]),
+    Copy = filename:join(
+             [Base, "mqctl-copy-of-damaged-files", Time, string:prefix(Path, Base ++ "/")]),
     ok = filelib:ensure_dir(Copy),
     Copy.
 

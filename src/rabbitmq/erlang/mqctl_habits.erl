@@ -13,16 +13,19 @@ read() ->
       version => list_to_binary(rabbit_misc:version()),
       khepri => mqctl_versions:uses_khepri() =:= true,
       flagsOff => lists:sort(maps:keys(rabbit_feature_flags:list(disabled, stable))),
-      plugins => mqctl_errors:or_null(fun() -> rabbit_plugins:read_enabled(rabbit_plugins:enabled_plugins_file()) end),
+      plugins => mqctl_errors:or_null(
+                   fun() -> rabbit_plugins:read_enabled(rabbit_plugins:enabled_plugins_file()) end),
       settings => mqctl_errors:or_null(fun() -> settings() end),
-      uses => from_queues() ++ from_policies() ++ from_consumers() ++ small_frames() ++ large_messages() ++ old_addresses()
+      uses => from_queues() ++ from_policies() ++ from_consumers() ++ small_frames() ++
+      large_messages() ++ old_addresses()
      }.
 
 
 %% The keys in rabbitmq.conf. Most values are left out because they may be secret.
 settings() ->
     #{config_files := Files} = rabbit_prelaunch_conf:get_config_state(),
-    maps:from_list([ {text(lists:join(".", Key)), public_value(Key, Value)} || {Key, Value} <- cuttlefish_conf:files(Files) ]).
+    maps:from_list([ {text(lists:join(".", Key)), public_value(Key, Value)}
+                     || {Key, Value} <- cuttlefish_conf:files(Files) ]).
 
 
 public_value(["deprecated_features" | _], Value) -> text(Value);
@@ -34,11 +37,15 @@ public_value(_Key, _Value) -> <<>>.
 from_queues() ->
     All = mqctl_queues:all(),
     Guards = [ {'=/=', '$1', Peer} || Peer <- nodes() ],
-    Queues = mqctl_columns:match(lists:zip(lists:map(fun amqqueue:qnode/1, All), All), {{'$1', '$2'}, Guards, ['$2']}),
+    Queues = mqctl_columns:match(lists:zip(lists:map(fun amqqueue:qnode/1, All), All),
+                                 {{'$1', '$2'}, Guards, ['$2']}),
 
     Column = fun(Function) -> lists:map(fun amqqueue:Function/1, Queues) end,
     Each = fun(Value) -> lists:duplicate(length(Queues), Value) end,
-    Argument = fun(Key) -> lists:zipwith3(fun lists:keyfind/3, Each(Key), Each(1), Column(get_arguments)) end,
+    Argument =
+        fun(Key) ->
+                lists:zipwith3(fun lists:keyfind/3, Each(Key), Each(1), Column(get_arguments))
+        end,
     Policy = fun(Key) -> lists:zipwith(fun rabbit_policy:get/2, Each(Key), Queues) end,
 
     %% In the guards, '$1' is the queue type, '$2' the exclusive owner, and '$3' the queue's value
@@ -47,23 +54,30 @@ from_queues() ->
     IsQuorum = {'=:=', '$1', rabbit_quorum_queue},
     IsSet = {'=/=', '$3', false},
     Limits = lists:zip(Argument(<<"x-delivery-limit">>), Policy(<<"delivery-limit">>)),
-    Habits = [{transientQueue, Column(is_durable), [IsClassic, {'=:=', '$2', none}, {'not', '$3'}]},
-              {masterLocator, Argument(<<"x-queue-master-locator">>), [IsClassic, IsSet]},
-              {queueVersionOne, Argument(<<"x-queue-version">>), [{'=:=', {element, 3, '$3'}, 1}]},
-              {consumerTimeout, Argument(<<"x-consumer-timeout">>), [{'not', IsQuorum}, IsSet]},
-              {streamFilterSize, Argument(<<"x-stream-filter-size-bytes">>), [{'=/=', '$1', rabbit_stream_queue}, IsSet]},
-              {mirroring, Policy(<<"ha-mode">>), [IsClassic, {'=:=', '$2', none}, {'=/=', '$3', undefined}]},
-              {unlimitedRedelivery, Limits, [IsQuorum, {'=:=', '$3', {const, {false, undefined}}}]}],
+    Habits =
+        [{transientQueue, Column(is_durable), [IsClassic, {'=:=', '$2', none}, {'not', '$3'}]},
+         {masterLocator, Argument(<<"x-queue-master-locator">>), [IsClassic, IsSet]},
+         {queueVersionOne, Argument(<<"x-queue-version">>), [{'=:=', {element, 3, '$3'}, 1}]},
+         {consumerTimeout, Argument(<<"x-consumer-timeout">>), [{'not', IsQuorum}, IsSet]},
+         {streamFilterSize, Argument(<<"x-stream-filter-size-bytes">>),
+                            [{'=/=', '$1', rabbit_stream_queue}, IsSet]},
+         {mirroring, Policy(<<"ha-mode">>),
+                     [IsClassic, {'=:=', '$2', none}, {'=/=', '$3', undefined}]},
+         {unlimitedRedelivery, Limits, [IsQuorum, {'=:=', '$3', {const, {false, undefined}}}]}],
 
     Rows = lists:zip3(Column(get_type), Column(get_exclusive_owner), Column(get_name)),
-    lists:append([ queue_uses(Habit, mqctl_columns:match(lists:zip(Rows, Values), {{{'$1', '$2', '$4'}, '$3'}, Conditions, [{{'$4', '$2'}}]}))
-                   || {Habit, Values, Conditions} <- Habits ]).
+    lists:append(
+      [ queue_uses(Habit,
+                   mqctl_columns:match(lists:zip(Rows, Values),
+                                       {{{'$1', '$2', '$4'}, '$3'}, Conditions, [{{'$4', '$2'}}]}))
+        || {Habit, Values, Conditions} <- Habits ]).
 
 
 queue_uses(Habit, Matches) ->
     {Names, Owners} = lists:unzip(Matches),
     Holders = mqctl_columns:once_per_key(fun(Owner) -> id(Owner) end, Owners, Owners),
-    mqctl_columns:match(lists:zip(mqctl_text:resource_names(Names), Holders), {{'$1', '$2'}, [], [#{habit => Habit, queue => '$1', holder => '$2'}]}).
+    mqctl_columns:match(lists:zip(mqctl_text:resource_names(Names), Holders),
+                        {{'$1', '$2'}, [], [#{habit => Habit, queue => '$1', holder => '$2'}]}).
 
 
 from_policies() ->
@@ -72,14 +86,31 @@ from_policies() ->
 
 policy_uses(Policies, IsOperator) ->
     Vhosts = [ proplists:get_value(vhost, Policy) || Policy <- Policies ],
-    Name = fun(Policy) -> [ mqctl_text:from_bytes(proplists:get_value(Field, Policy)) || Field <- [vhost, name] ] end,
-    [ #{habit => Habit, policy => Name(Policy), rule => policy_rule(maps:from_list(Policy), IsOperator, Vhosts)}
+    Name = fun(Policy) ->
+                   [ mqctl_text:from_bytes(proplists:get_value(Field, Policy))
+                     || Field <- [vhost, name] ]
+           end,
+    [ #{
+        habit => Habit,
+        policy => Name(Policy),
+        rule =>
+            policy_rule(maps:from_list(Policy), IsOperator, Vhosts)
+       }
       || Policy <- Policies,
          {Habit, Key} <- [{mirroring, <<"ha-mode">>}, {masterLocator, <<"queue-master-locator">>}],
-         lists:keymember(Key, 1, rabbit_data_coercion:to_proplist(proplists:get_value(definition, Policy))) ].
+         lists:keymember(
+           Key, 1, rabbit_data_coercion:to_proplist(proplists:get_value(definition, Policy))) ].
 
 
-policy_rule(#{vhost := Vhost, pattern := Pattern, 'apply-to' := ApplyTo, priority := Priority, definition := Definition}, IsOperator, Vhosts) ->
+policy_rule(#{
+              vhost := Vhost,
+              pattern := Pattern,
+              'apply-to' := ApplyTo,
+              priority := Priority,
+              definition := Definition
+             },
+            IsOperator,
+            Vhosts) ->
     #{
       pattern => mqctl_text:from_bytes(Pattern, byte_size(Pattern)),
       applyTo => case ApplyTo of
@@ -95,15 +126,18 @@ policy_rule(#{vhost := Vhost, pattern := Pattern, 'apply-to' := ApplyTo, priorit
 
 from_consumers() ->
     Consumers = mqctl_channels:local_consumers(),
-    Timeouts = [ #{habit => consumerTimeout, holder => id(Channel)}
-                 || {Name, Channel, _Prefetch, Arguments} <- Consumers,
-                    is_list(Arguments) andalso lists:keymember(<<"x-consumer-timeout">>, 1, Arguments),
-                    {ok, Queue} <- [rabbit_amqqueue:lookup(Name)],
-                    mqctl_queues:type(Queue) =/= quorum ],
+    Timeouts =
+        [ #{habit => consumerTimeout, holder => id(Channel)}
+          || {Name, Channel, _Prefetch, Arguments} <- Consumers,
+             is_list(Arguments) andalso lists:keymember(<<"x-consumer-timeout">>, 1, Arguments),
+             {ok, Queue} <- [rabbit_amqqueue:lookup(Name)],
+             mqctl_queues:type(Queue) =/= quorum ],
 
     Deadline = erlang:monotonic_time(millisecond) + 3000,
     Prefetches = [ #{habit => globalPrefetch, holder => id(Channel)}
-                   || Channel <- lists:usort([ Pid || {_, Pid, _, _} <- Consumers, ets:member(channel_created, Pid) ]),
+                   || Channel <- lists:usort([ Pid
+                                               || {_, Pid, _, _} <- Consumers,
+                                                  ets:member(channel_created, Pid) ]),
                       erlang:monotonic_time(millisecond) < Deadline,
                       {_, Count} <- mqctl_channels:ask(Channel, [global_prefetch_count]),
                       is_integer(Count) andalso Count > 0 ],
@@ -123,14 +157,21 @@ small_frames() ->
 large_messages() ->
     Limit = 16 bsl 20,
     Queues = [ Name
-               || {Name, Messages} <- ets:select(queue_coarse_metrics, [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], [{{'$1', '$2'}}]}]),
+               || {Name, Messages} <- ets:select(queue_coarse_metrics,
+                                                 [{{'$1', '_', '_', '$2', '_'},
+                                                   [{'>', '$2', 0}],
+                                                   [{{'$1', '$2'}}]}]),
                   {_, Facts, _} <- ets:lookup(queue_metrics, Name),
                   Bytes <- [proplists:get_value(message_bytes, Facts)],
                   is_integer(Bytes) andalso Bytes > Messages * Limit ],
 
-    Published = sofs:relation(ets:select(channel_exchange_metrics, [{{{'$1', '_'}, '$2', '_', '_', '_', '_'}, [{'>', '$2', 0}], [{{'$1', '$2'}}]}])),
+    Published = sofs:relation(ets:select(channel_exchange_metrics,
+                                         [{{{'$1', '_'}, '$2', '_', '_', '_', '_'},
+                                           [{'>', '$2', 0}],
+                                           [{{'$1', '$2'}}]}])),
     Publishers = [ #{habit => largeMessages, holder => id(Channel)}
-                   || {Channel, Counts} <- sofs:to_external(sofs:relation_to_family(Published)), has_published(Channel, lists:sum(Counts) * Limit, Limit) ],
+                   || {Channel, Counts} <- sofs:to_external(sofs:relation_to_family(Published)),
+                      has_published(Channel, lists:sum(Counts) * Limit, Limit) ],
     queue_uses(largeMessages, [ {Name, none} || Name <- Queues ]) ++ Publishers.
 
 
@@ -140,7 +181,8 @@ large_messages() ->
 has_published(Channel, Total, Recent) ->
     Received = [ Bytes
                  || {_, Facts} <- ets:lookup(channel_created, Channel),
-                    {_, Bytes, _, _, _} <- ets:lookup(connection_coarse_metrics, proplists:get_value(connection, Facts)),
+                    {_, Bytes, _, _, _} <- ets:lookup(connection_coarse_metrics,
+                                                      proplists:get_value(connection, Facts)),
                     is_integer(Bytes) ],
     case lists:sum(Received) > Total andalso process_info(Channel, dictionary) of
         {dictionary, Dictionary} -> proplists:get_value(msg_size_for_gc, Dictionary, 0) > Recent;
@@ -156,18 +198,29 @@ old_addresses() ->
             [ #{habit => oldAmqpAddress, holder => id(Pid)}
               || {Pid, Facts} <- ets:tab2list(connection_created),
                  lists:member(proplists:get_value(protocol, Facts), [{'AMQP', "1.0"}, {1, 0}]) ];
-        "4.0." ++ _ ->
-            [ #{habit => oldAmqpAddress} || persistent_term:get({rabbit_deprecated_features, amqp_address_v1}, never) =/= never ];
+        "4.0." ++
+        _ ->
+            [ #{habit => oldAmqpAddress}
+              || persistent_term:get({rabbit_deprecated_features, amqp_address_v1}, never) =/=
+                 never ];
         _ ->
             [ #{habit => oldAmqpAddress, holder => id(Connection)}
-              || {Session, Connection} <- mqctl_connections:sessions(), has_old_address(rabbit_amqp_session:info(Session)) ]
+              || {Session, Connection} <- mqctl_connections:sessions(),
+                 has_old_address(rabbit_amqp_session:info(Session)) ]
     end.
 
 
 has_old_address({ok, Facts}) ->
-    Links = proplists:get_value(incoming_links, Facts) ++ proplists:get_value(outgoing_links, Facts),
-    Addresses = [ Address || Link <- Links, {Key, Address} <- Link, Key =:= source_address orelse Key =:= target_address, is_binary(Address) ],
-    [] =/= [ Address || Address <- Addresses, re:run(Address, "^/(queues/|exchanges/|management$)") =:= nomatch ];
+    Links =
+        proplists:get_value(incoming_links, Facts) ++ proplists:get_value(outgoing_links, Facts),
+    Addresses = [ Address
+                  || Link <- Links,
+                     {Key, Address} <- Link,
+                     Key =:= source_address orelse Key =:= target_address,
+                     is_binary(Address) ],
+    [] =/=
+    [ Address
+      || Address <- Addresses, re:run(Address, "^/(queues/|exchanges/|management$)") =:= nomatch ];
 has_old_address({error, _Reason}) ->
     false.
 

@@ -1,13 +1,22 @@
 %% Whether a broker is actually serving clients, and not just running.
 -module(mqctl_health).
 
--export([serving/0, is_paused/0, is_stopped/0, peers/0, closed_ports/0, raft_role/1, unknown_queues/0]).
+-export([serving/0,
+         is_paused/0,
+         is_stopped/0,
+         peers/0,
+         closed_ports/0,
+         raft_role/1,
+         unknown_queues/0]).
 
 
 -spec serving() -> map().
 serving() ->
     #{
-      inMaintenance => mqctl_errors:optional(maintenanceMode, fun() -> rabbit_maintenance:is_being_drained_local_read(node()) end, false),
+      inMaintenance =>
+          mqctl_errors:optional(maintenanceMode,
+                                fun() -> rabbit_maintenance:is_being_drained_local_read(node()) end,
+                                false),
       amqpPorts => configured_ports(rabbit),
       closedPorts => mqctl_errors:optional(closedPorts, fun() -> closed_ports() end, []),
       loopbackPorts => mqctl_errors:optional(loopbackPorts, fun() -> loopback_ports() end, []),
@@ -58,16 +67,24 @@ peers() ->
 -spec closed_ports() -> [inet:port_number()].
 closed_ports() ->
     Running = [ Application || {Application, _, _} <- application:which_applications() ],
-    Protocols = [ Application || Application <- [rabbit, rabbitmq_mqtt, rabbitmq_stomp, rabbitmq_stream], lists:member(Application, Running) ],
+    Protocols = [ Application
+                  || Application <- [rabbit, rabbitmq_mqtt, rabbitmq_stomp, rabbitmq_stream],
+                     lists:member(Application, Running) ],
     %% A suspended listener has no port.
-    Open = [ mqctl_errors:tolerate(fun() -> ranch:get_port(Listener) end) || {Listener, _} <- ranch_server:get_listener_sups() ],
-    lists:usort(lists:flatmap(fun(Application) -> configured_ports(Application) end, Protocols)) -- Open.
+    Open = [ mqctl_errors:tolerate(fun() -> ranch:get_port(Listener) end)
+             || {Listener, _} <- ranch_server:get_listener_sups() ],
+    lists:usort(lists:flatmap(fun(Application) -> configured_ports(Application) end, Protocols)) --
+    Open.
 
 
 %% The ports that accept connections only from within the pod.
 loopback_ports() ->
-    Addresses = [ Address || {Listener, _} <- ranch_server:get_listener_sups(), {_, _} = Address <- [mqctl_errors:tolerate(fun() -> ranch:get_addr(Listener) end)] ],
-    lists:usort([ Port || {Host, Port} <- Addresses, is_loopback(Host) ]) -- [ Port || {Host, Port} <- Addresses, not is_loopback(Host) ].
+    Addresses =
+        [ Address
+          || {Listener, _} <- ranch_server:get_listener_sups(),
+             {_, _} = Address <- [mqctl_errors:tolerate(fun() -> ranch:get_addr(Listener) end)] ],
+    lists:usort([ Port || {Host, Port} <- Addresses, is_loopback(Host) ]) --
+    [ Port || {Host, Port} <- Addresses, not is_loopback(Host) ].
 
 
 is_loopback({127, _, _, _}) -> true;
@@ -76,11 +93,14 @@ is_loopback(Host) -> Host =:= {0, 0, 0, 0, 0, 0, 0, 1}.
 
 %% Virtual hosts with a connection limit of zero.
 closed_vhosts() ->
-    [ mqctl_text:from_bytes(Vhost) || {Vhost, Limits} <- rabbit_vhost_limit:list(), {<<"max-connections">>, 0} <- rabbit_data_coercion:to_proplist(Limits) ].
+    [ mqctl_text:from_bytes(Vhost)
+      || {Vhost, Limits} <- rabbit_vhost_limit:list(),
+         {<<"max-connections">>, 0} <- rabbit_data_coercion:to_proplist(Limits) ].
 
 
 configured_ports(Application) ->
-    Listeners = application:get_env(Application, tcp_listeners, []) ++ application:get_env(Application, ssl_listeners, []),
+    Listeners = application:get_env(Application, tcp_listeners, []) ++
+        application:get_env(Application, ssl_listeners, []),
     [ Port || Listener <- Listeners, Port <- [port(Listener)], is_integer(Port), Port > 0 ].
 
 
@@ -102,9 +122,14 @@ raft_role(Name) ->
 %% routes with in-memory tables, and never compares them across brokers once they're loaded.
 -spec unknown_queues() -> non_neg_integer().
 unknown_queues() ->
-    case mqctl_versions:uses_khepri() =/= true andalso not_in_memory(mnesia:dirty_all_keys(rabbit_durable_queue)) of
+    case mqctl_versions:uses_khepri() =/= true andalso
+         not_in_memory(mnesia:dirty_all_keys(rabbit_durable_queue)) of
         [_ | _] = Missing ->
-            Replies = erpc:multicall(mnesia:system_info(running_db_nodes), mnesia, dirty_all_keys, [rabbit_queue], 3000),
+            Replies = erpc:multicall(mnesia:system_info(running_db_nodes),
+                                     mnesia,
+                                     dirty_all_keys,
+                                     [rabbit_queue],
+                                     3000),
             MissingEverywhere = Missing -- lists:append([ Names || {ok, Names} <- Replies ]),
             %% A queue may have started in the meantime.
             length(not_in_memory(Missing -- MissingEverywhere));

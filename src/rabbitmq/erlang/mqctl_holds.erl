@@ -16,11 +16,15 @@
 %% down.
 -spec dirs() -> #{binary() => binary()}.
 dirs() ->
-    StopsBroker = lists:member(application:get_env(rabbit, vhost_restart_strategy, continue), [stop_node, permanent]),
-    PublishesAtBoot = lists:keymember(rabbitmq_delayed_message_exchange, 1, application:which_applications()),
-    CanHold = not (StopsBroker orelse PublishesAtBoot orelse rabbit_definitions:has_configured_definitions_to_load()),
+    StopsBroker = lists:member(application:get_env(rabbit, vhost_restart_strategy, continue),
+                               [stop_node, permanent]),
+    PublishesAtBoot =
+        lists:keymember(rabbitmq_delayed_message_exchange, 1, application:which_applications()),
+    CanHold = not (StopsBroker orelse PublishesAtBoot orelse
+                   rabbit_definitions:has_configured_definitions_to_load()),
 
-    maps:from_list([ {mqctl_text:from_bytes(Vhost), list_to_binary(filename:basename(rabbit_vhost:msg_store_dir_path(Vhost)))}
+    maps:from_list([ {mqctl_text:from_bytes(Vhost),
+                      list_to_binary(filename:basename(rabbit_vhost:msg_store_dir_path(Vhost)))}
                      || CanHold, Vhost <- rabbit_vhost:list_names() ]).
 
 
@@ -28,11 +32,12 @@ dirs() ->
 -spec held() -> [binary()].
 held() ->
     Vhosts = rabbit_vhost:list_names(),
-    lists:usort([ Vhost
-                  || Broker <- mqctl_versions:running_members(),
-                     Dirs <- [call(Broker, lists, map, [fun rabbit_vhost:msg_store_dir_path/1, Vhosts])],
-                     {Vhost, Dir} <- lists:zip(Vhosts, Dirs),
-                     call(Broker, filelib, is_dir, [filename:join(Dir, ".vhost")]) ]).
+    lists:usort(
+      [ Vhost
+        || Broker <- mqctl_versions:running_members(),
+           Dirs <- [call(Broker, lists, map, [fun rabbit_vhost:msg_store_dir_path/1, Vhosts])],
+           {Vhost, Dir} <- lists:zip(Vhosts, Dirs),
+           call(Broker, filelib, is_dir, [filename:join(Dir, ".vhost")]) ]).
 
 
 %% Prepares for a shutdown of all brokers by stopping dead-letter sources while their targets are
@@ -42,7 +47,9 @@ hold(#{<<"vhosts">> := Vhosts}) ->
     mqctl_watchdog:lock(),
     Brokers = mqctl_versions:running_members(),
     [ hold(Vhost, Stages, Brokers)
-      || #{<<"name">> := Name, <<"stages">> := Stages} <- Vhosts, Vhost <- [mqctl_text:to_bytes(Name)], rabbit_vhost:exists(Vhost) ],
+      || #{<<"name">> := Name, <<"stages">> := Stages} <- Vhosts,
+         Vhost <- [mqctl_text:to_bytes(Name)],
+         rabbit_vhost:exists(Vhost) ],
     ok.
 
 
@@ -51,7 +58,9 @@ hold(Vhost, Stages, Brokers) ->
 
     Queues = quorum_queues(Vhost),
     Stop = fun(Stage) ->
-                   [ ra:stop_server(quorum_queues, member(Queue, Broker)) || Queue <- queues_in(Stage, Queues), Broker <- mqctl_versions:member_brokers(Queue) ],
+                   [ ra:stop_server(quorum_queues, member(Queue, Broker))
+                     || Queue <- queues_in(Stage, Queues),
+                        Broker <- mqctl_versions:member_brokers(Queue) ],
                    [ stop_vhost(Vhost, Broker) || Broker <- brokers_in(Stage, Brokers) ]
            end,
     lists:foreach(Stop, lists:reverse(Stages)).
@@ -64,7 +73,8 @@ set_marker(Vhost, Broker) ->
 
 
 stop_vhost(Vhost, Broker) ->
-    [ call(Broker, supervisor, terminate_child, [rabbit_vhost_sup_sup, element(4, Row)]) || Row <- call(Broker, ets, lookup, [rabbit_vhost_sup_sup, Vhost]) ].
+    [ call(Broker, supervisor, terminate_child, [rabbit_vhost_sup_sup, element(4, Row)])
+      || Row <- call(Broker, ets, lookup, [rabbit_vhost_sup_sup, Vhost]) ].
 
 
 %% Starts every held virtual host, whether or not the input has stages for it. `brokers` is ordered
@@ -75,10 +85,12 @@ release(#{<<"vhosts">> := Vhosts, <<"brokers">> := NewestFirst}) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
     Running = mqctl_versions:running_members(),
     Named = [ Broker || Name <- NewestFirst, Broker <- Running, atom_to_binary(Broker) =:= Name ],
-    length(Named) =:= length(NewestFirst) orelse mqctl_errors:fail("only ~b of ~b brokers running", [length(Named), length(NewestFirst)]),
+    length(Named) =:= length(NewestFirst) orelse
+    mqctl_errors:fail("only ~b of ~b brokers running", [length(Named), length(NewestFirst)]),
     Brokers = Named ++ (Running -- Named),
 
-    Order = maps:from_list([ {mqctl_text:to_bytes(Name), Stages} || #{<<"name">> := Name, <<"stages">> := Stages} <- Vhosts ]),
+    Order = maps:from_list([ {mqctl_text:to_bytes(Name), Stages}
+                             || #{<<"name">> := Name, <<"stages">> := Stages} <- Vhosts ]),
     [ release(Vhost, maps:get(Vhost, Order, []), Brokers) || Vhost <- held() ],
     mqctl_watchdog:done(release).
 
@@ -88,7 +100,9 @@ release(Vhost, Stages, Brokers) ->
 
     %% Queues that aren't in any stage don't send dead letters, but may receive them.
     Queues = quorum_queues(Vhost),
-    start_queues(Vhost, Queues -- lists:append([ queues_in(Stage, Queues) || Stage <- Stages ]), Brokers),
+    start_queues(Vhost,
+                 Queues -- lists:append([ queues_in(Stage, Queues) || Stage <- Stages ]),
+                 Brokers),
     mqctl_errors:retry(fun() -> require_stream_leaders(Vhost) end, 40),
 
     Start = fun(Stage) ->
@@ -102,7 +116,8 @@ release(Vhost, Stages, Brokers) ->
 %% Mnesia doesn't load exchanges and bindings until their virtual host starts, but here the quorum
 %% queues need them sooner.
 recover_routes(Vhost, Broker) ->
-    Names = [ amqqueue:get_name(Queue) || Queue <- mqctl_queues:shared(), amqqueue:get_vhost(Queue) =:= Vhost ],
+    Names = [ amqqueue:get_name(Queue)
+              || Queue <- mqctl_queues:shared(), amqqueue:get_vhost(Queue) =:= Vhost ],
     mqctl_versions:uses_khepri() =:= true orelse
     call(Broker, rabbit_binding, recover, [call(Broker, rabbit_exchange, recover, [Vhost]), Names]).
 
@@ -110,7 +125,9 @@ recover_routes(Vhost, Broker) ->
 %% One broker joins at a time, so that the first majority of each queue includes its newest copy.
 start_queues(Vhost, Queues, Brokers) ->
     Join = fun(Broker, Earlier) ->
-                   Local = [ mqctl_queues:current(Queue) || Queue <- Queues, lists:member(Broker, mqctl_versions:member_brokers(Queue)) ],
+                   Local = [ mqctl_queues:current(Queue)
+                             || Queue <- Queues,
+                                lists:member(Broker, mqctl_versions:member_brokers(Queue)) ],
                    call(Broker, rabbit_quorum_queue, recover, [Vhost, Local]),
 
                    Started = Earlier ++ [Broker],
@@ -126,16 +143,18 @@ await_leader(Queue, Started) ->
     All = mqctl_versions:member_brokers(Queue),
     Members = [ member(Queue, Broker) || Broker <- Started, lists:member(Broker, All) ],
 
-    Ask = fun() ->
-                  case [ Member || Member <- Members, element(1, ra:members(Member, 2000)) =/= ok ] of
-                      [] ->
-                          ok;
-                      _Leaderless ->
-                          %% Members that started empty don't call an election on their own.
-                          mqctl_errors:tolerate(fun() -> ra:trigger_election(hd(Members)) end),
-                          mqctl_errors:fail("the queue `~ts` has no leader", [mqctl_queues:title(Queue)])
-                  end
-          end,
+    Ask =
+        fun() ->
+                case [ Member || Member <- Members, element(1, ra:members(Member, 2000)) =/= ok ] of
+                    [] ->
+                        ok;
+                    _Leaderless ->
+                        %% Members that started empty don't call an election on their own.
+                        mqctl_errors:tolerate(fun() -> ra:trigger_election(hd(Members)) end),
+                        mqctl_errors:fail("the queue `~ts` has no leader",
+                                          [mqctl_queues:title(Queue)])
+                end
+        end,
     2 * length(Members) > length(All) andalso mqctl_errors:retry(Ask, 5).
 
 
@@ -152,7 +171,8 @@ start_vhost(Vhost, Broker) ->
     call(Broker, rabbit_vhost_sup_sup, start_vhost, [Vhost]),
 
     call(Broker, rabbit_vhost_sup_sup, is_vhost_alive, [Vhost]) orelse
-    mqctl_errors:fail("the virtual host `~ts` did not start on ~ts", [mqctl_text:from_bytes(Vhost), Broker]).
+    mqctl_errors:fail("the virtual host `~ts` did not start on ~ts",
+                      [mqctl_text:from_bytes(Vhost), Broker]).
 
 
 marker(Vhost, Broker) ->
@@ -160,7 +180,10 @@ marker(Vhost, Broker) ->
 
 
 quorum_queues(Vhost) ->
-    [ Queue || Queue <- mqctl_queues:shared(), amqqueue:get_vhost(Queue) =:= Vhost, mqctl_queues:type(Queue) =:= quorum ].
+    [ Queue
+      || Queue <- mqctl_queues:shared(),
+         amqqueue:get_vhost(Queue) =:= Vhost,
+         mqctl_queues:type(Queue) =:= quorum ].
 
 
 queues_in(#{<<"queues">> := Names}, Queues) ->

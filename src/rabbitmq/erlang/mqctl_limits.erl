@@ -5,11 +5,23 @@
 %% to stop at its next `safe_point`.
 -module(mqctl_limits).
 
--export([run/2, safe_point/0, lock/1, if_unlocked/2, memory_limit/0, container_memory/1, binary_bytes/1]).
+-export([run/2,
+         safe_point/0,
+         lock/1,
+         if_unlocked/2,
+         memory_limit/0,
+         container_memory/1,
+         binary_bytes/1]).
 
 %% `lifeline` is an OS process in the container that exits when mqctl stops waiting. See `call.sh`.
 %% Calls with the same `lock` run one at a time.
--type limits() :: #{kind := read | change, seconds := number(), bytes := pos_integer(), lifeline := pos_integer(), lock => atom()}.
+-type limits() :: #{
+                    kind := read | change,
+                    seconds := number(),
+                    bytes := pos_integer(),
+                    lifeline := pos_integer(),
+                    lock => atom()
+                   }.
 
 
 %% Returns the fun's result, or an error message.
@@ -54,12 +66,17 @@ if_unlocked(Name, Work) ->
     global:trans({{mqctl, Name}, self()}, Work, [node()], 0).
 
 
-%% A sixth of the free memory, because a process needs several times its size during a garbage collection. A broker
-%% that is nearly full grants up to a third, and always enough for mqctl to see what's wrong with it.
+%% A sixth of the free memory, because a process needs several times its size during a garbage
+%% collection. A broker that is nearly full grants up to a third, and always enough for mqctl to see
+%% what's wrong with it.
 -spec memory_limit() -> pos_integer().
 memory_limit() ->
-    %% Every call comes through here, so not even a missing function may stop it. The status reports that.
-    BrokerLimits = [ Bytes || {ok, Bytes} <- [mqctl_errors:attempt(fun vm_memory_monitor:get_total_memory/0)], is_integer(Bytes) ],
+    %% Every call comes through here, so not even a missing function may stop it. The status reports
+    %% that.
+    BrokerLimits =
+        [ Bytes
+          || {ok, Bytes} <- [mqctl_errors:attempt(fun vm_memory_monitor:get_total_memory/0)],
+             is_integer(Bytes) ],
     ByErlang = lists:min([8 bsl 30 | BrokerLimits]) - erlang:memory(total),
 
     Free =
@@ -70,14 +87,17 @@ memory_limit() ->
     lists:max([16 bsl 20, min(64 bsl 20, Free div 3), min(Free, ByErlang) div 6]).
 
 
-%% The bytes that the container can still take before the kernel kills it. Erlang's own figure leaves out what its
-%% allocators hold on to, which can be half of the total, and other processes such as probes.
+%% The bytes that the container can still take before the kernel kills it. Erlang's own figure
+%% leaves out what its allocators hold on to, which can be half of the total, and other processes
+%% such as probes.
 -spec container_memory(string()) -> integer() | unknown.
 container_memory(Cgroup) ->
     Versions = [{"memory.max", "memory.current", "memory.stat", ""},
-                {"memory/memory.limit_in_bytes", "memory/memory.usage_in_bytes", "memory/memory.stat", "total_"}],
+                {"memory/memory.limit_in_bytes", "memory/memory.usage_in_bytes",
+                 "memory/memory.stat", "total_"}],
 
-    %% The kernel drops cached files before it kills anything. Without a limit, cgroup v1 reports a huge number.
+    %% The kernel drops cached files before it kills anything. Without a limit, cgroup v1 reports a
+    %% huge number.
     Free = [ Limit - Used + lists:sum(numbers(Cgroup ++ StatFile, Prefix ++ "(?:in)?active_file "))
              || {LimitFile, UsageFile, StatFile, Prefix} <- Versions,
                 Limit <- numbers(Cgroup ++ LimitFile, ""),
@@ -90,7 +110,9 @@ container_memory(Cgroup) ->
 numbers(File, Label) ->
     [ binary_to_integer(Digits)
       || {ok, Text} <- [prim_file:read_file(File)],
-         {match, Lines} <- [re:run(Text, ["^", Label, "([0-9]+)$"], [global, multiline, {capture, all_but_first, binary}])],
+         {match, Lines} <- [re:run(Text,
+                                   ["^", Label, "([0-9]+)$"],
+                                   [global, multiline, {capture, all_but_first, binary}])],
          [Digits] <- Lines ].
 
 
@@ -102,7 +124,8 @@ start(Work, #{kind := Kind, seconds := Seconds, bytes := Limit} = Limits) ->
                   %% RabbitMQ code. It fails if an operator is already tracing all processes.
                   catch erlang:trace(self(), true, [procs, set_on_spawn, {tracer, Watcher}]),
 
-                  %% Each fun that is passed to a new process brings its own copy of all the code, so this one is made here.
+                  %% Each fun that is passed to a new process brings its own copy of all the code,
+                  %% so this one is made here.
                   InTurn = fun() ->
                                    [ lock(Name) || #{lock := Name} <- [Limits] ],
                                    Work()
@@ -110,9 +133,11 @@ start(Work, #{kind := Kind, seconds := Seconds, bytes := Limit} = Limits) ->
                   Watcher ! {self(), mqctl_errors:attempt(InTurn)}
           end,
 
-    %% A heap can double several times between two checks. Erlang enforces this cap before it allocates, and counts both
-    %% the old heap and the new one.
-    Cap = [ {max_heap_size, #{size => 2 * Limit div erlang:system_info(wordsize), error_logger => false}} || Kind =:= read ],
+    %% A heap can double several times between two checks. Erlang enforces this cap before it
+    %% allocates, and counts both the old heap and the new one.
+    Cap = [ {max_heap_size,
+             #{size => 2 * Limit div erlang:system_info(wordsize), error_logger => false}}
+            || Kind =:= read ],
 
     %% The interpreter produces a lot of garbage. Starting with a 4 MB heap cuts its run time by a
     %% third.
@@ -133,7 +158,8 @@ start(Work, #{kind := Kind, seconds := Seconds, bytes := Limit} = Limits) ->
 watch(#{kind := Kind, worker := Worker, monitor := Monitor} = Call) ->
     receive
         {Worker, Outcome} -> finish(Call, Outcome);
-        {'DOWN', Monitor, process, _, killed} when Kind =:= read -> finish(Call, {failed, describe(memory, Call)});
+        {'DOWN', Monitor, process, _,
+                 killed} when Kind =:= read -> finish(Call, {failed, describe(memory, Call)});
         {'DOWN', Monitor, process, _, Reason} -> finish(Call, {failed, mqctl_errors:cause(Reason)})
     after
         50 ->
@@ -184,9 +210,13 @@ exceeded(Bytes, #{bytes := Limit, deadline := Deadline, lifeline := Lifeline}) -
 
 
 describe(memory, #{bytes := Limit}) ->
-    iolist_to_binary(io_lib:format("stopped to protect the broker: the request needed more than ~bMi of memory", [Limit bsr 20]));
+    iolist_to_binary(
+      io_lib:format("stopped to protect the broker: the request needed more than ~bMi of memory",
+                    [Limit bsr 20]));
 describe(time, #{seconds := Seconds}) ->
-    iolist_to_binary(io_lib:format("stopped to protect the broker: the request took more than ~w seconds", [Seconds]));
+    iolist_to_binary(
+      io_lib:format("stopped to protect the broker: the request took more than ~w seconds",
+                    [Seconds]));
 describe(abandoned, _Limits) ->
     <<"stopped because mqctl is no longer waiting for the response">>.
 
@@ -214,24 +244,35 @@ spawned() ->
 %% Returns the heap and binary bytes of each process that is still alive, and of its calls on other
 %% brokers.
 measure(Pids) ->
-    Awaited = [ Pid || Caller <- Pids, node(Caller) =:= node(), {monitors, Monitors} <- [process_info(Caller, monitors)], {process, Pid} <- Monitors, is_pid(Pid) ],
-    Remote = [ Pid || Pid <- Awaited -- Pids, node(Pid) =/= node(), [{_, {erpc, execute_call, _}}] <- [info(Pid, [initial_call])] ],
+    Awaited = [ Pid
+                || Caller <- Pids,
+                   node(Caller) =:= node(),
+                   {monitors, Monitors} <- [process_info(Caller, monitors)],
+                   {process, Pid} <- Monitors,
+                   is_pid(Pid) ],
+    Remote = [ Pid
+               || Pid <- Awaited -- Pids,
+                  node(Pid) =/= node(),
+                  [{_, {erpc, execute_call, _}}] <- [info(Pid, [initial_call])] ],
 
     [ {Pid, Heap, binary_bytes(Collector)}
-      || Pid <- lists:usort(Pids ++ Remote), [{memory, Heap}, {_, Collector}] <- [info(Pid, [memory, garbage_collection_info])] ].
+      || Pid <- lists:usort(Pids ++ Remote),
+         [{memory, Heap}, {_, Collector}] <- [info(Pid, [memory, garbage_collection_info])] ].
 
 
 %% Takes a process's `garbage_collection_info`. Binaries over 64 bytes are stored off the heap,
 %% where `max_heap_size` would miss them.
 -spec binary_bytes([{atom(), integer()}]) -> non_neg_integer().
 binary_bytes(Collector) ->
-    (proplists:get_value(bin_vheap_size, Collector) + proplists:get_value(bin_old_vheap_size, Collector)) * erlang:system_info(wordsize).
+    (proplists:get_value(bin_vheap_size, Collector) +
+     proplists:get_value(bin_old_vheap_size, Collector)) * erlang:system_info(wordsize).
 
 
 info(Pid, Items) when node(Pid) =:= node() ->
     process_info(Pid, Items);
 info(Pid, Items) ->
-    lists:member(node(Pid), nodes()) andalso (catch erpc:call(node(Pid), erlang, process_info, [Pid, Items], 100)).
+    lists:member(node(Pid), nodes()) andalso
+    (catch erpc:call(node(Pid), erlang, process_info, [Pid, Items], 100)).
 
 
 %% A call also references binaries that the broker already had, such as queue arguments. Those cost

@@ -9,9 +9,14 @@
 %% state.
 -spec list() -> [map()].
 list() ->
-    Defined = [ definition(maps:from_list(Parameter)) || Parameter <- rabbit_runtime_parameters:list_component(<<"shovel">>) ],
-    Shovels = [ shovel(element(1, Row), element(3, Row)) || Row <- status(rabbit_shovel_status, fun rabbit_shovel_status:status/0) ],
-    Defined ++ Shovels ++ [ federation_link(maps:from_list(Row)) || Row <- status(rabbit_federation_status, fun rabbit_federation_status:status/0) ].
+    Defined = [ definition(maps:from_list(Parameter))
+                || Parameter <- rabbit_runtime_parameters:list_component(<<"shovel">>) ],
+    Shovels = [ shovel(element(1, Row), element(3, Row))
+                || Row <- status(rabbit_shovel_status, fun rabbit_shovel_status:status/0) ],
+    Defined ++
+    Shovels ++
+    [ federation_link(maps:from_list(Row))
+      || Row <- status(rabbit_federation_status, fun rabbit_federation_status:status/0) ].
 
 
 status(Server, Read) ->
@@ -20,17 +25,21 @@ status(Server, Read) ->
 
 definition(#{vhost := Vhost, name := Name, value := Value}) ->
     Fields = rabbit_data_coercion:to_proplist(Value),
-    Uris = lists:flatten([ proplists:get_value(Key, Fields, []) || Key <- [<<"src-uri">>, <<"dest-uri">>] ]),
+    Uris = lists:flatten([ proplists:get_value(Key, Fields, [])
+                           || Key <- [<<"src-uri">>, <<"dest-uri">>] ]),
     #{
       kind => shovel,
       id => id(Vhost, Name),
-      source => [ mqctl_clients:text(Source) || {Key, Source} <- Fields, Key =:= <<"src-queue">> orelse Key =:= <<"src-exchange">> ],
+      source => [ mqctl_clients:text(Source)
+                  || {Key, Source} <- Fields,
+                     Key =:= <<"src-queue">> orelse Key =:= <<"src-exchange">> ],
       peers => lists:append([ peer(Uri) || Uri <- Uris ])
      }.
 
 
 shovel(Name, State) when not is_tuple(Name) -> shovel({<<"/">>, Name}, State);
-shovel({Vhost, Name}, {terminated, Reason}) -> #{kind => shovel, id => id(Vhost, Name), state => terminated, reason => reason(Reason)};
+shovel({Vhost, Name}, {terminated, Reason}) ->
+    #{kind => shovel, id => id(Vhost, Name), state => terminated, reason => reason(Reason)};
 shovel({Vhost, Name}, {State, _Facts}) -> #{kind => shovel, id => id(Vhost, Name), state => State};
 shovel({Vhost, Name}, State) -> #{kind => shovel, id => id(Vhost, Name), state => State}.
 
@@ -53,7 +62,9 @@ id(Vhost, Name) ->
 %% `USER@HOST:PORT`, or nothing for the local cluster. An `@` after the host means an unescaped
 %% password, so such URIs are skipped.
 peer(Uri) ->
-    case catch re:run(Uri, "^amqps?://(?:([^:@/]*)(?::[^@/]*)?(@))?([^@/?]+)[^@]*$", [{capture, all_but_first, binary}]) of
+    case catch re:run(Uri,
+                      "^amqps?://(?:([^:@/]*)(?::[^@/]*)?(@))?([^@/?]+)[^@]*$",
+                      [{capture, all_but_first, binary}]) of
         {match, Parts} -> [mqctl_text:from_bytes(iolist_to_binary(Parts))];
         _ -> []
     end.

@@ -7,11 +7,21 @@
 %% Leaves out listeners that are suspended, or that aren't bound to one of the pod's addresses.
 -spec open() -> [map()].
 open() ->
-    Protocols = [ {Port, Protocol} || {listener, _, Protocol, _, _, Port, _} <- rabbit_networking:node_listeners(node()) ],
+    Protocols =
+        [ {Port, Protocol}
+          || {listener, _, Protocol, _, _, Port, _} <- rabbit_networking:node_listeners(node()) ],
     {ok, Interfaces} = inet:getifaddrs(),
-    Addresses = lists:sort([ Address || {_, Facts} <- Interfaces, {addr, Address} <- Facts, is_routable(Address) ]),
+    Addresses =
+        lists:sort([ Address
+                     || {_, Facts} <- Interfaces, {addr, Address} <- Facts, is_routable(Address) ]),
 
-    ByPort = [ {Port, #{port => Port, address => Address, protocol => proplists:get_value(Port, Protocols, unknown), options => Options}}
+    ByPort = [ {Port,
+                #{
+                  port => Port,
+                  address => Address,
+                  protocol => proplists:get_value(Port, Protocols, unknown),
+                  options => Options
+                 }}
                || {Listener, _} <- ranch_server:get_listener_sups(),
                   {Host, Port} <- [mqctl_errors:or_null(fun() -> ranch:get_addr(Listener) end)],
                   is_integer(Port),
@@ -26,7 +36,8 @@ is_routable(Address) -> not lists:member(element(1, Address), [0, 16#fe80]).
 
 
 covers({0, 0, 0, 0}, Address, _Options) -> tuple_size(Address) =:= 4;
-covers({0, 0, 0, 0, 0, 0, 0, 0}, Address, Options) -> tuple_size(Address) =:= 8 orelse not lists:member({ipv6_v6only, true}, Options);
+covers({0, 0, 0, 0, 0, 0, 0, 0}, Address, Options) ->
+    tuple_size(Address) =:= 8 orelse not lists:member({ipv6_v6only, true}, Options);
 covers(Host, Address, _Options) -> Host =:= Address.
 
 
@@ -58,9 +69,11 @@ tls_error(Reason) -> mqctl_errors:cause(Reason).
 %% What the listener demands that an ordinary client doesn't have. Trying anyway would log an error.
 -spec requirement(map()) -> map() | null.
 requirement(#{protocol := Protocol, options := Options}) ->
-    NeedsCertificate = lists:member({verify, verify_peer}, Options) andalso proplists:get_value(fail_if_no_peer_cert, Options) =:= true,
+    NeedsCertificate = lists:member({verify, verify_peer}, Options) andalso
+        proplists:get_value(fail_if_no_peer_cert, Options) =:= true,
     case {application:get_env(application_of(Protocol), proxy_protocol, false), NeedsCertificate} of
-        {true, _} -> #{restriction => proxyProtocol, reason => <<"it requires the PROXY protocol">>};
+        {true, _} ->
+            #{restriction => proxyProtocol, reason => <<"it requires the PROXY protocol">>};
         {_, true} -> #{restriction => tls, reason => <<"it requires a client certificate">>};
         _ -> null
     end.
@@ -86,6 +99,10 @@ has_tls(#{options := Options}) ->
 connect(#{address := Address, port := Port} = Listener) ->
     Options = [binary, {active, false}, {nodelay, true}],
     case has_tls(Listener) of
-        true -> {ssl, ssl:connect(Address, Port, [{verify, verify_none}, {log_level, none} | Options], 4000)};
+        true ->
+            {ssl, ssl:connect(Address,
+                              Port,
+                              [{verify, verify_none}, {log_level, none} | Options],
+                              4000)};
         false -> {gen_tcp, gen_tcp:connect(Address, Port, Options, 4000)}
     end.

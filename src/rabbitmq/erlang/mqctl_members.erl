@@ -21,30 +21,40 @@ place(#{<<"size">> := Size, <<"onlyTooSmall">> := OnlyTooSmall, <<"seconds">> :=
     lock(),
     Deadline = erlang:monotonic_time(second) + Seconds,
     Staying = lists:sort([ Broker || Broker <- mqctl_versions:members(), ordinal(Broker) < Size ]),
-    length(Staying) =:= Size orelse mqctl_errors:fail("the cluster has ~b of ~b brokers", [length(Staying), Size]),
+    length(Staying) =:= Size orelse
+    mqctl_errors:fail("the cluster has ~b of ~b brokers", [length(Staying), Size]),
 
     Place = fun(Queue) ->
                     mqctl_limits:safe_point(),
-                    {mqctl_queues:title(Queue), mqctl_errors:tolerate(fun() -> place_queue(Queue, Staying) end)}
+                    {mqctl_queues:title(Queue),
+                     mqctl_errors:tolerate(fun() -> place_queue(Queue, Staying) end)}
             end,
-    Errors = [ Place(Queue) || Queue <- misplaced(Staying, OnlyTooSmall), erlang:monotonic_time(second) < Deadline ],
+    Errors = [ Place(Queue)
+               || Queue <- misplaced(Staying, OnlyTooSmall),
+                  erlang:monotonic_time(second) < Deadline ],
 
     %% A stream's record lags slightly behind its membership.
-    mqctl_errors:tolerate(fun() -> mqctl_errors:retry(fun() -> misplaced(Staying, OnlyTooSmall) =:= [] andalso ok end, 8) end),
+    mqctl_errors:tolerate(
+      fun() ->
+              mqctl_errors:retry(fun() -> misplaced(Staying, OnlyTooSmall) =:= [] andalso ok end, 8)
+      end),
     case misplaced(Staying, OnlyTooSmall) of
         [] ->
             grow_stream_coordinator(Staying);
         [First | _] = Left ->
             Title = mqctl_queues:title(First),
             Cause = mqctl_errors:cause(proplists:get_value(Title, Errors, unfinished)),
-            mqctl_errors:fail("some queues still need membership changes (~b in total), such as `~ts`: ~ts", [length(Left), Title, Cause])
+            mqctl_errors:fail(
+              "some queues still need membership changes (~b in total), such as `~ts`: ~ts",
+              [length(Left), Title, Cause])
     end.
 
 
 %% The number at the end of a broker's pod name.
 -spec ordinal(node()) -> non_neg_integer().
 ordinal(Broker) ->
-    {match, [Digits]} = re:run(atom_to_list(Broker), "@[^.]*-([0-9]+)([.]|$)", [{capture, [1], list}]),
+    {match, [Digits]} =
+        re:run(atom_to_list(Broker), "@[^.]*-([0-9]+)([.]|$)", [{capture, [1], list}]),
     list_to_integer(Digits).
 
 
@@ -54,7 +64,8 @@ misplaced(Staying, OnlyTooSmall) ->
          mqctl_queues:type(Queue) =/= classic,
          Members <- [lists:usort(mqctl_versions:member_brokers(Queue))],
          Members =/= Staying,
-         not OnlyTooSmall orelse length(Members) < min(mqctl_queues:declared_size(Queue), length(Staying)) ].
+         not OnlyTooSmall orelse
+         length(Members) < min(mqctl_queues:declared_size(Queue), length(Staying)) ].
 
 
 %% Each change waits for the existing members to catch up, because RabbitMQ will delete a member
@@ -64,7 +75,11 @@ misplaced(Staying, OnlyTooSmall) ->
 place_queue(Queue, Staying) ->
     Members = mqctl_versions:member_brokers(Queue),
     Add = fun(New) ->
-                  await_copies(Queue, [ Broker || Broker <- Staying, Broker < New orelse lists:member(Broker, Members) ], Staying),
+                  await_copies(Queue,
+                               [ Broker
+                                 || Broker <- Staying,
+                                    Broker < New orelse lists:member(Broker, Members) ],
+                               Staying),
                   add_member(Queue, New)
           end,
     Delete = fun(Old) ->
@@ -100,13 +115,14 @@ delete_member(Queue, Broker, Staying) ->
 
 await_copies(Queue, Brokers, Staying) ->
     Goal = lists:max(maps:values(positions(Queue, Staying))),
-    HaveCopies = fun() ->
-                         Positions = positions(Queue, Staying),
-                         case [ Broker || Broker <- Brokers, maps:get(Broker, Positions, -2) < Goal ] of
-                             [] -> ok;
-                             Late -> {not_in_sync, Late}
-                         end
-                 end,
+    HaveCopies =
+        fun() ->
+                Positions = positions(Queue, Staying),
+                case [ Broker || Broker <- Brokers, maps:get(Broker, Positions, -2) < Goal ] of
+                    [] -> ok;
+                    Late -> {not_in_sync, Late}
+                end
+        end,
     mqctl_errors:retry(HaveCopies, 20).
 
 
@@ -115,7 +131,8 @@ positions(Outdated, Staying) ->
     {ok, Queue} = rabbit_amqqueue:lookup(amqqueue:get_name(Outdated)),
     case amqqueue:get_pid(Queue) of
         Writer when is_pid(Writer) ->
-            maps:map(fun(_, {Offset, _}) -> Offset end, osiris_writer:query_replication_state(Writer));
+            maps:map(fun(_, {Offset, _}) -> Offset end,
+                     osiris_writer:query_replication_state(Writer));
         {Id, _} = Recorded ->
             Asked =
                 case lists:member(node(), mqctl_versions:member_brokers(Queue)) of
@@ -123,7 +140,9 @@ positions(Outdated, Staying) ->
                     false -> Recorded
                 end,
             {ok, Servers, {_, Leader}} = ra:members(Asked),
-            maps:from_list([ {Broker, applied_index(Server)} || {_, Broker} = Server <- Servers, lists:member(Broker, [Leader | Staying]) ])
+            maps:from_list([ {Broker, applied_index(Server)}
+                             || {_, Broker} = Server <- Servers,
+                                lists:member(Broker, [Leader | Staying]) ])
     end.
 
 
@@ -136,20 +155,23 @@ applied_index(Server) ->
 %% minute.
 grow_stream_coordinator(Staying) ->
     Id = rabbit_stream_coordinator,
-    case [ {Id, Broker} || Broker <- Staying, is_pid(erpc:call(Broker, erlang, whereis, [Id], 20000)) ] of
+    case [ {Id, Broker}
+           || Broker <- Staying, is_pid(erpc:call(Broker, erlang, whereis, [Id], 20000)) ] of
         [] ->
             ok;
         [Coordinator | _] ->
-            Grow = fun() ->
-                           {ok, Servers, Leader} = ra:members(Coordinator),
-                           case Staying -- [ Broker || {_, Broker} <- Servers ] of
-                               [] ->
-                                   ok;
-                               _Missing ->
-                                   ra:cast_aux_command(Leader, maybe_resize_coordinator_cluster),
-                                   mqctl_errors:fail("the stream coordinator does not have a member on every broker")
-                           end
-                   end,
+            Grow =
+                fun() ->
+                        {ok, Servers, Leader} = ra:members(Coordinator),
+                        case Staying -- [ Broker || {_, Broker} <- Servers ] of
+                            [] ->
+                                ok;
+                            _Missing ->
+                                ra:cast_aux_command(Leader, maybe_resize_coordinator_cluster),
+                                mqctl_errors:fail(
+                                  "the stream coordinator does not have a member on every broker")
+                        end
+                end,
             mqctl_errors:retry(Grow, 120)
     end.
 
@@ -160,12 +182,15 @@ grow_stream_coordinator(Staying) ->
 restore_stream_coordinator() ->
     Id = rabbit_stream_coordinator,
     mqctl_errors:tolerate(fun() -> ra:restart_server(coordination, {Id, node()}) end),
-    Others = [ {Id, Broker} || Broker <- mqctl_versions:running_members(), is_pid(ask(Broker, erlang, whereis, [Id])) ],
+    Others = [ {Id, Broker}
+               || Broker <- mqctl_versions:running_members(),
+                  is_pid(ask(Broker, erlang, whereis, [Id])) ],
     case is_pid(whereis(Id)) of
         true ->
             ok;
         false when Others =:= [] ->
-            mqctl_versions:members() =:= [node()] orelse mqctl_errors:fail("no other broker is running the stream coordinator"),
+            mqctl_versions:members() =:= [node()] orelse
+            mqctl_errors:fail("no other broker is running the stream coordinator"),
             mqctl_streams:replace_coordinator();
         false ->
             leave_stream_coordinator(element(2, hd(Others))),
@@ -179,28 +204,34 @@ restore_stream_coordinator() ->
 forget(#{<<"broker">> := Name}) ->
     lock(),
     Broker = binary_to_atom(Name, utf8),
-    mqctl_errors:tolerate(fun() -> erpc:call(Broker, rabbit, is_running, [], 5000) end) =:= true andalso mqctl_errors:fail("`~s` is still running", [Broker]),
+    mqctl_errors:tolerate(fun() -> erpc:call(Broker, rabbit, is_running, [], 5000) end) =:=
+    true andalso mqctl_errors:fail("`~s` is still running", [Broker]),
 
     %% The connection to a powered-off node takes a minute to time out.
     erlang:disconnect_node(Broker),
     record_sizes(),
     mqctl_versions:uses_khepri() =:= true orelse keep_streams_led_by(Broker),
     IsMember = fun() -> lists:member(Broker, mqctl_versions:members()) end,
-    Result = IsMember() andalso mqctl_errors:tolerate(fun() -> mqctl_versions:forget(Broker, node()) end),
-    IsMember() andalso mqctl_errors:fail("the cluster did not forget the broker: ~ts", [mqctl_errors:cause(Result)]),
+    Result = IsMember() andalso
+        mqctl_errors:tolerate(fun() -> mqctl_versions:forget(Broker, node()) end),
+    IsMember() andalso
+    mqctl_errors:fail("the cluster did not forget the broker: ~ts", [mqctl_errors:cause(Result)]),
 
     rabbit_quorum_queue:shrink_all(Broker),
     %% RabbitMQ 3.10 rejects this. Its coordinator restarts the member when the broker comes back.
     [ mqctl_errors:tolerate(fun() -> delete_member(Queue, Broker, []) end)
-      || Queue <- mqctl_queues:shared(), mqctl_queues:type(Queue) =:= stream, lists:member(Broker, mqctl_versions:member_brokers(Queue)) ],
+      || Queue <- mqctl_queues:shared(),
+         mqctl_queues:type(Queue) =:= stream,
+         lists:member(Broker, mqctl_versions:member_brokers(Queue)) ],
     ok.
 
 
-%% Remembers the queues that have more members than their declarations say, because it may be a later
-%% run that replaces a lost broker. A retry keeps the counts from before the first attempt.
+%% Remembers the queues that have more members than their declarations say, because it may be a
+%% later run that replaces a lost broker. A retry keeps the counts from before the first attempt.
 -spec record_sizes() -> ok.
 record_sizes() ->
-    Larger = [ {mqctl_queues:names(Queue), Size} || {Queue, Size} <- current_sizes(), Size > mqctl_queues:declared_size(Queue) ],
+    Larger = [ {mqctl_queues:names(Queue), Size}
+               || {Queue, Size} <- current_sizes(), Size > mqctl_queues:declared_size(Queue) ],
     {Recorded, Brokers} = read_sizes(),
     lists:member(node(), Brokers) andalso write_sizes(lists:usort(Larger ++ Recorded)),
     ok.
@@ -210,7 +241,8 @@ record_sizes() ->
 %% ascending order. Once there are none, deletes the records that it could read.
 -spec sizes_to_restore(map()) -> [list()].
 sizes_to_restore(_Input) ->
-    Current = maps:from_list([ {mqctl_queues:names(Queue), Size} || {Queue, Size} <- current_sizes() ]),
+    Current =
+        maps:from_list([ {mqctl_queues:names(Queue), Size} || {Queue, Size} <- current_sizes() ]),
     {Recorded, Brokers} = read_sizes(),
     Pending = [ {Names, Size} || {Names, Size} <- Recorded, maps:get(Names, Current, Size) < Size ],
     Pending =:= [] andalso [ on_sizes_file(Broker, delete, []) || Broker <- Brokers ],
@@ -218,12 +250,15 @@ sizes_to_restore(_Input) ->
 
 
 current_sizes() ->
-    [ {Queue, length(mqctl_versions:member_brokers(Queue))} || Queue <- mqctl_queues:shared(), lists:member(mqctl_queues:type(Queue), [quorum, stream]) ].
+    [ {Queue, length(mqctl_versions:member_brokers(Queue))}
+      || Queue <- mqctl_queues:shared(), lists:member(mqctl_queues:type(Queue), [quorum, stream]) ].
 
 
-%% Also returns the brokers whose records are included. Any other record must be left for a later call.
+%% Also returns the brokers whose records are included. Any other record must be left for a later
+%% call.
 read_sizes() ->
-    Records = [ {Broker, Sizes} || Broker <- [node() | nodes()], {ok, Sizes} <- [read_sizes(Broker)] ],
+    Records = [ {Broker, Sizes}
+                || Broker <- [node() | nodes()], {ok, Sizes} <- [read_sizes(Broker)] ],
     {Brokers, Lists} = lists:unzip(Records),
     {lists:usort(lists:append(Lists)), Brokers}.
 
@@ -246,7 +281,11 @@ write_sizes(Sizes) ->
 on_sizes_file(Broker, Function, Arguments) ->
     Call = fun() ->
                    Directory = filename:dirname(erpc:call(Broker, rabbit_guid, filename, [], 5000)),
-                   erpc:call(Broker, file, Function, [filename:join(Directory, "mqctl-queue-sizes") | Arguments], 5000)
+                   erpc:call(Broker,
+                             file,
+                             Function,
+                             [filename:join(Directory, "mqctl-queue-sizes") | Arguments],
+                             5000)
            end,
     mqctl_errors:tolerate(Call).
 
@@ -288,8 +327,12 @@ join(#{<<"peer">> := PeerName}) ->
 %% unresponsive queue may contain messages too.
 require_no_messages() ->
     IsEmpty = fun(#{ready := 0, unacked := 0}) -> true; (_Counts) -> false end,
-    NonEmpty = [ mqctl_queues:title(Queue) || Queue <- mqctl_queues:shared(), not IsEmpty(mqctl_queues:counts(Queue)) ],
-    NonEmpty =:= [] orelse mqctl_errors:fail("the broker accepted messages while running alone; consume or purge them first, starting with `~ts`", [hd(NonEmpty)]).
+    NonEmpty = [ mqctl_queues:title(Queue)
+                 || Queue <- mqctl_queues:shared(), not IsEmpty(mqctl_queues:counts(Queue)) ],
+    NonEmpty =:= [] orelse
+    mqctl_errors:fail("the broker accepted messages while running alone; "
+                      "consume or purge them first, starting with `~ts`",
+                      [hd(NonEmpty)]).
 
 
 %% Stops this broker, makes `peer`'s cluster forget it, and renames its data directory. Fails and
@@ -302,7 +345,8 @@ leave(#{<<"peer">> := PeerName, <<"lost">> := Lost}) ->
     lock(),
     Peer = binary_to_atom(PeerName, utf8),
     rabbit:is_booting() andalso mqctl_errors:fail("the broker is booting"),
-    ask(Peer, rabbit, is_running, []) andalso lists:member(Peer, mqctl_versions:members_known_to(Peer)) orelse
+    ask(Peer, rabbit, is_running, []) andalso
+    lists:member(Peer, mqctl_versions:members_known_to(Peer)) orelse
     mqctl_errors:fail("`~s` is not running", [Peer]),
 
     case is_member_for(Peer) of
@@ -328,17 +372,23 @@ leave_cluster(Peer, Lost) ->
     refuse_for(New),
 
     Result = mqctl_errors:tolerate(fun() -> mqctl_versions:forget(node(), Peer) end),
-    is_member_for(Peer) andalso mqctl_errors:fail("the cluster did not forget the broker: ~ts", [mqctl_errors:cause(Result)]).
+    is_member_for(Peer) andalso
+    mqctl_errors:fail("the cluster did not forget the broker: ~ts", [mqctl_errors:cause(Result)]).
 
 
 is_member_for(Peer) ->
     lists:member(node(), mqctl_versions:members_known_to(Peer)).
 
 
-%% Asks the peer, because this broker may have stopped. `list` leaves out the classic queues of stopped brokers.
+%% Asks the peer, because this broker may have stopped. `list` leaves out the classic queues of
+%% stopped brokers.
 queues_held_here(Peer, Lost) ->
-    Down = [ Queue || Vhost <- ask(Peer, rabbit_vhost, list_names, []), Queue <- ask(Peer, rabbit_amqqueue, list_down, [Vhost]) ],
-    [ Queue || Queue <- lists:ukeysort(2, Down ++ ask(Peer, rabbit_amqqueue, list, [])), is_held_here(Queue, Lost) ].
+    Down = [ Queue
+             || Vhost <- ask(Peer, rabbit_vhost, list_names, []),
+                Queue <- ask(Peer, rabbit_amqqueue, list_down, [Vhost]) ],
+    [ Queue
+      || Queue <- lists:ukeysort(2, Down ++ ask(Peer, rabbit_amqqueue, list, [])),
+         is_held_here(Queue, Lost) ].
 
 
 is_held_here(Queue, Lost) ->
@@ -346,7 +396,8 @@ is_held_here(Queue, Lost) ->
         Replicated when Replicated =:= quorum; Replicated =:= stream ->
             lists:member(node(), mqctl_versions:member_brokers(Queue));
         _ ->
-            not is_pid(amqqueue:get_exclusive_owner(Queue)) andalso amqqueue:qnode(Queue) =:= node() andalso
+            not is_pid(amqqueue:get_exclusive_owner(Queue)) andalso
+            amqqueue:qnode(Queue) =:= node() andalso
             not lists:member(mqctl_queues:names(Queue), Lost)
     end.
 
@@ -354,7 +405,8 @@ is_held_here(Queue, Lost) ->
 refuse_for([]) ->
     ok;
 refuse_for([First | _] = Queues) ->
-    mqctl_errors:fail("some queues still need this broker (~b in total), such as `~ts`", [length(Queues), mqctl_queues:title(First)]).
+    mqctl_errors:fail("some queues still need this broker (~b in total), such as `~ts`",
+                      [length(Queues), mqctl_queues:title(First)]).
 
 
 %% The coordinator is a separate Raft cluster, which may need this broker's vote for the change.
@@ -381,8 +433,10 @@ leave_stream_coordinator(Peer) ->
 set_data_aside() ->
     application:stop(ra),
     Prefix = "mqctl-removed-" ++ integer_to_list(erlang:system_time(second)) ++ "-",
-    [ ok = file:rename(Path, filename:join(filename:dirname(Path), Prefix ++ filename:basename(Path)))
-      || Path <- [mqctl_versions:data_dir(), rabbit_feature_flags:enabled_feature_flags_list_file()],
+    [ ok = file:rename(Path,
+                       filename:join(filename:dirname(Path), Prefix ++ filename:basename(Path)))
+      || Path <- [mqctl_versions:data_dir(),
+                  rabbit_feature_flags:enabled_feature_flags_list_file()],
          filelib:is_file(Path) ],
     ok.
 

@@ -38,8 +38,8 @@ release(Source, Targets, Sizes, #{bytes := Before, baseline := Baseline} = Tally
     end.
 
 
-%% Erlang caches freed blocks of more than 512 KB, and returns one per second to the kernel. If waiting doesn't help, the memory
-%% is in use, and counts toward the baseline from now on.
+%% Erlang caches freed blocks of more than 512 KB, and returns one per second to the kernel. If
+%% waiting doesn't help, the memory is in use, and counts toward the baseline from now on.
 await_shrinking(LargestMessage, Baseline) when LargestMessage < 512000 ->
     Baseline;
 await_shrinking(_LargestMessage, Baseline) ->
@@ -51,8 +51,9 @@ await_shrinking(_LargestMessage, Baseline) ->
     end.
 
 
-%% A large message leaves several copies in that cache, and the next message reuses them. Waiting for them takes
-%% seconds, so it's only worth it if the cache keeps growing, or the broker is close to its memory alarm.
+%% A large message leaves several copies in that cache, and the next message reuses them. Waiting
+%% for them takes seconds, so it's only worth it if the cache keeps growing, or the broker is close
+%% to its memory alarm.
 allowance(Baseline) ->
     case vm_memory_monitor:get_memory_limit() of
         Alarm when is_integer(Alarm) -> max(32 bsl 20, min((Alarm - Baseline) div 3, 160 bsl 20));
@@ -74,27 +75,38 @@ write_out(quorum, Queue) ->
 %% seconds. RabbitMQ 4 doesn't have this function and doesn't need it.
 write_out(classic, Queue) ->
     [ rabbit_amqqueue:set_ram_duration_target(amqqueue:get_pid(Queue), Seconds)
-      || erlang:function_exported(rabbit_amqqueue, set_ram_duration_target, 2), Seconds <- [infinity, 0] ].
+      || erlang:function_exported(rabbit_amqqueue, set_ram_duration_target, 2),
+         Seconds <- [infinity, 0] ].
 
 
 collect_garbage(Queue) ->
-    [ mqctl_errors:tolerate(fun() -> collect_garbage(Broker, Pid) end) || Broker <- running_members(Queue), Pid <- processes_of(Queue, Broker), is_pid(Pid) ].
+    [ mqctl_errors:tolerate(fun() -> collect_garbage(Broker, Pid) end)
+      || Broker <- running_members(Queue), Pid <- processes_of(Queue, Broker), is_pid(Pid) ].
 
 
 %% Collecting copies the heap, which is large for a long queue, so only do it if it frees more than
 %% it costs.
 collect_garbage(Broker, Pid) ->
-    [{_, Heap}, {_, Collector}] = ask(Broker, erlang, process_info, [Pid, [memory, garbage_collection_info]]),
-    mqctl_limits:binary_bytes(Collector) > max(Heap, 4000000) andalso ask(Broker, erlang, garbage_collect, [Pid]).
+    [{_, Heap}, {_, Collector}] =
+        ask(Broker, erlang, process_info, [Pid, [memory, garbage_collection_info]]),
+    mqctl_limits:binary_bytes(Collector) > max(Heap, 4000000) andalso
+    ask(Broker, erlang, garbage_collect, [Pid]).
 
 
 processes_of(Queue, Broker) ->
     case amqqueue:get_pid(Queue) of
         {Server, _Leader} ->
-            [ mqctl_errors:tolerate(fun() -> ask(Broker, erlang, whereis, [Name]) end) || Name <- [Server, ra_log_wal, ra_log_segment_writer] ];
+            [ mqctl_errors:tolerate(fun() -> ask(Broker, erlang, whereis, [Name]) end)
+              || Name <- [Server, ra_log_wal, ra_log_segment_writer] ];
         Pid ->
             Vhost = amqqueue:get_vhost(Queue),
-            [Pid | [ mqctl_errors:tolerate(fun() -> ask(Broker, rabbit_vhost_msg_store, vhost_store_pid, [Vhost, Store]) end) || Store <- [msg_store_persistent, msg_store_transient] ]]
+            [Pid | [ mqctl_errors:tolerate(fun() ->
+                                                   ask(Broker,
+                                                       rabbit_vhost_msg_store,
+                                                       vhost_store_pid,
+                                                       [Vhost, Store])
+                                           end)
+                     || Store <- [msg_store_persistent, msg_store_transient] ]]
     end.
 
 

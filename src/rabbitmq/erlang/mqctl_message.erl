@@ -18,24 +18,30 @@ describe(Message, BodyBytes, HeaderBytes) ->
 
     Names = [contentType, contentEncoding, headers, deliveryMode, priority, correlationId, replyTo,
              expiration, messageId, timestamp, type, userId, appId, clusterId],
-    Present = [ {Name, Value} || {Name, Value} <- lists:zip(Names, tl(tuple_to_list(Properties))), Value =/= undefined ],
-    Description = #{
-                    exchange => to_json(Exchange),
-                    routingKey => to_json(RoutingKey),
-                    properties => maps:from_list([ {Name, to_json(Value)} || {Name, Value} <- Present, Name =/= headers ]),
-                    headers => headers_to_json(proplists:get_value(headers, Present, []), HeaderBytes),
-                    death => death_to_json(hd(last_deaths([Message]))),
-                    size => iolist_size(Body),
-                    bodyBase64 => base64:encode(iolist_to_binary(first_bytes(Body, BodyBytes)))
-                   },
+    Present = [ {Name, Value}
+                || {Name, Value} <- lists:zip(Names, tl(tuple_to_list(Properties))),
+                   Value =/= undefined ],
+    Description =
+        #{
+          exchange => to_json(Exchange),
+          routingKey => to_json(RoutingKey),
+          properties => maps:from_list([ {Name, to_json(Value)}
+                                         || {Name, Value} <- Present, Name =/= headers ]),
+          headers => headers_to_json(proplists:get_value(headers, Present, []), HeaderBytes),
+          death => death_to_json(hd(last_deaths([Message]))),
+          size => iolist_size(Body),
+          bodyBase64 => base64:encode(iolist_to_binary(first_bytes(Body, BodyBytes)))
+         },
 
     %% Make a deep copy, because a sub-binary would keep the whole message in memory.
     binary_to_term(term_to_binary(Description)).
 
 
 first_bytes([], _Count) -> [];
-first_bytes([Fragment | _], Count) when byte_size(Fragment) >= Count -> [binary:part(Fragment, 0, Count)];
-first_bytes([Fragment | Rest], Count) -> [Fragment | first_bytes(Rest, Count - byte_size(Fragment))].
+first_bytes([Fragment | _],
+            Count) when byte_size(Fragment) >= Count -> [binary:part(Fragment, 0, Count)];
+first_bytes([Fragment | Rest], Count) ->
+    [Fragment | first_bytes(Rest, Count - byte_size(Fragment))].
 
 
 contents(Messages) ->
@@ -57,12 +63,15 @@ exchanges(Messages) ->
 
 
 death_to_json(none) -> null;
-death_to_json(#{queue := Queue, reason := Reason, time := Time}) -> #{queue => to_json(Queue), reason => to_json(Reason), time => Time}.
+death_to_json(#{queue := Queue, reason := Reason, time := Time}) ->
+    #{queue => to_json(Queue), reason => to_json(Reason), time => Time}.
 
 
 %% Smallest first, so that one huge header doesn't use up the whole byte budget.
 headers_to_json(Headers, Bytes) ->
-    {_Sizes, BySize} = lists:unzip(lists:keysort(1, lists:zip(lists:map(fun erlang:external_size/1, Headers), Headers))),
+    {_Sizes, BySize} =
+        lists:unzip(
+          lists:keysort(1, lists:zip(lists:map(fun erlang:external_size/1, Headers), Headers))),
     {Json, _Left} = field_to_json(table, BySize, 32, Bytes),
     Json.
 
@@ -112,7 +121,8 @@ last_deaths(Messages) ->
                    Field -> Field
                end
                || Content <- contents(Messages), Headers <- [element(4, element(3, Content))] ],
-    Deaths = maps:map(fun(Field, _) -> last_death(Field) end, maps:from_list(lists:zip(Fields, Fields))),
+    Deaths = maps:map(fun(Field, _) -> last_death(Field) end,
+                      maps:from_list(lists:zip(Fields, Fields))),
     [ map_get(Field, Deaths) || Field <- Fields ].
 
 
@@ -142,10 +152,18 @@ last_death(Header) ->
 to_origins(Messages) ->
     Restore = fun(none, Message) ->
                       {none, Message};
-                 (#{queue := Queue, exchange := Exchange, keys := Keys}, Message) when element(1, Message) =:= mc ->
+                 (#{queue := Queue, exchange := Exchange, keys := Keys},
+                  Message) when element(1, Message) =:= mc ->
                       {Queue, mc:set_annotation(rk, Keys, mc:set_annotation(x, Exchange, Message))};
-                 (#{queue := Queue, exchange := Exchange, keys := Keys}, {basic_message, Resource, _, Content, Id, IsPersistent}) ->
-                      {Queue, {basic_message, setelement(4, Resource, Exchange), Keys, Content, Id, IsPersistent}}
+                 (#{queue := Queue, exchange := Exchange, keys := Keys},
+                  {basic_message, Resource, _, Content, Id, IsPersistent}) ->
+                      {Queue,
+                       {basic_message,
+                        setelement(4, Resource, Exchange),
+                        Keys,
+                        Content,
+                        Id,
+                        IsPersistent}}
               end,
     lists:zipwith(Restore, last_deaths(Messages), Messages).
 
@@ -155,10 +173,12 @@ to_origins(Messages) ->
 %% exceed the next queue's limit.
 -spec as_published([message()]) -> [message()].
 as_published(Messages) ->
-    History = [deaths, delivery_count, acquired_count, <<"x-delivery-count">>, <<"x-acquired-count">>],
+    History =
+        [deaths, delivery_count, acquired_count, <<"x-delivery-count">>, <<"x-acquired-count">>],
 
     %% Most batches need no change, and finding that out in the interpreter would be slow.
-    IsUnchanged = [{{mc, '_', '_', '$1'}, [ {'not', {is_map_key, Key, '$1'}} || Key <- History ], [true]}],
+    IsUnchanged =
+        [{{mc, '_', '_', '$1'}, [ {'not', {is_map_key, Key, '$1'}} || Key <- History ], [true]}],
     case ets:match_spec_run(Messages, ets:match_spec_compile(IsUnchanged)) of
         Unchanged when length(Unchanged) =:= length(Messages) -> Messages;
         _ -> without_history(Messages, History)
@@ -171,24 +191,33 @@ without_history(Messages, History) ->
           %% ignores that header.
           {mc, mc_amqpl, Content, #{deaths := Deaths} = Annotations} ->
               Fresh = maps:without(History, Annotations),
-              {mc, mc_amqpl, mc_amqpl:prepare(store, mc_amqpl:protocol_state(Content, Fresh#{deaths => Deaths})), Fresh};
+              {mc,
+               mc_amqpl,
+               mc_amqpl:prepare(store, mc_amqpl:protocol_state(Content, Fresh#{deaths => Deaths})),
+               Fresh};
           {mc, Protocol, Content, Annotations} ->
               {mc, Protocol, Content, maps:without(History, Annotations)};
           {basic_message, _, _, Content, _, _} ->
-              setelement(4, Message, without_history_headers(rabbit_binary_parser:ensure_content_decoded(Content)))
+              setelement(
+                4,
+                Message,
+                without_history_headers(rabbit_binary_parser:ensure_content_decoded(Content)))
       end || Message <- Messages ].
 
 
 %% Without containers, the header itself is the broker's record. Renaming it hides it from the
 %% broker but preserves the origin.
-without_history_headers({content, _, Properties, _, _, _} = Content) when is_list(element(4, Properties)) ->
+without_history_headers({content, _, Properties, _, _, _} = Content)
+  when is_list(element(4, Properties)) ->
     Headers = lists:keydelete(<<"x-delivery-count">>, 1, element(4, Properties)),
     Renamed =
         case lists:keytake(<<"x-death">>, 1, Headers) of
-            {value, {_, Type, Deaths}, Others} -> rabbit_misc:set_table_value(Others, <<"x-death-before-move">>, Type, Deaths);
+            {value, {_, Type, Deaths}, Others} ->
+                rabbit_misc:set_table_value(Others, <<"x-death-before-move">>, Type, Deaths);
             false -> Headers
         end,
-    encoded(rabbit_binary_generator:clear_encoded_content(setelement(3, Content, setelement(4, Properties, Renamed))));
+    encoded(rabbit_binary_generator:clear_encoded_content(
+              setelement(3, Content, setelement(4, Properties, Renamed))));
 without_history_headers(Content) ->
     Content.
 

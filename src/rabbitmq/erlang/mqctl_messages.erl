@@ -12,14 +12,19 @@
 find(#{<<"names">> := Names}) ->
     Wanted = [ mqctl_text:to_bytes(Name) || Name <- Names ],
     Queues = mqctl_queues:all(),
-    Found = [ Queue || Queue <- Queues, lists:member(element(4, amqqueue:get_name(Queue)), Wanted) ],
+    Found = [ Queue
+              || Queue <- Queues, lists:member(element(4, amqqueue:get_name(Queue)), Wanted) ],
 
     Known =
         case Names -- [ lists:last(mqctl_queues:names(Queue)) || Queue <- Found ] of
             [] -> Found;
             _Missing -> Queues
         end,
-    #{queues => [ describe(Queue) || Queue <- Found ], names => [ mqctl_queues:names(Queue) || Queue <- Known ]}.
+    #{
+      queues => [ describe(Queue) || Queue <- Found ],
+      names => [ mqctl_queues:names(Queue)
+                 || Queue <- Known ]
+     }.
 
 
 describe(Queue) ->
@@ -64,12 +69,18 @@ depth(classic, Queue) ->
 depth(quorum, Queue) ->
     #{ready := Ready} = Counts = mqctl_queues:counts(Queue),
     {ok, {_, Overview}, _} = ra:local_query(amqqueue:get_pid(Queue), fun rabbit_fifo:overview/1),
-    Counts#{length => Ready + maps:get(num_delayed_messages, Overview, 0), bytes => maps:get(enqueue_message_bytes, Overview)}.
+    Counts#{
+      length => Ready + maps:get(num_delayed_messages, Overview, 0),
+      bytes => maps:get(enqueue_message_bytes,
+                        Overview)
+     }.
 
 
 -spec lookup(map()) -> queue().
 lookup(#{<<"vhost">> := Vhost, <<"name">> := Name}) ->
-    case rabbit_amqqueue:lookup(rabbit_misc:r(mqctl_text:to_bytes(Vhost), queue, mqctl_text:to_bytes(Name))) of
+    case rabbit_amqqueue:lookup(rabbit_misc:r(mqctl_text:to_bytes(Vhost),
+                                              queue,
+                                              mqctl_text:to_bytes(Name))) of
         {ok, Queue} -> Queue;
         _ -> mqctl_errors:fail("the queue no longer exists")
     end.
@@ -77,17 +88,26 @@ lookup(#{<<"vhost">> := Vhost, <<"name">> := Name}) ->
 
 %% Returns the first ready messages. Reads one at a time, because each can be many megabytes.
 -spec peek(map()) -> [map()].
-peek(#{<<"queue">> := Names, <<"limit">> := Limit, <<"bodyBytes">> := BodyBytes, <<"headerBytes">> := HeaderBytes}) ->
+peek(#{
+       <<"queue">> := Names,
+       <<"limit">> := Limit,
+       <<"bodyBytes">> := BodyBytes,
+       <<"headerBytes">> := HeaderBytes
+      }) ->
     Queue = lookup(Names),
     Describe = fun(Message) -> mqctl_message:describe(Message, BodyBytes, HeaderBytes) end,
 
-    Read = fun(Position, {Client, Tally, Room}) when Room > 0 ->
-                   {Described, Bytes, Next} = read(mqctl_queues:type(Queue), Queue, Position, Describe, Client),
-                   {Described, {Next, mqctl_memory:release(Queue, [], [Bytes], Tally), Room - Bytes}};
-              (_Position, Full) ->
-                   {[], Full}
-           end,
-    Start = {mqctl_queue_client:new(), mqctl_memory:start(null), bytes_to_peek(mqctl_queues:type(Queue), rabbit_misc:version())},
+    Read =
+        fun(Position, {Client, Tally, Room}) when Room > 0 ->
+                {Described, Bytes, Next} =
+                    read(mqctl_queues:type(Queue), Queue, Position, Describe, Client),
+                {Described, {Next, mqctl_memory:release(Queue, [], [Bytes], Tally), Room - Bytes}};
+           (_Position, Full) ->
+                {[], Full}
+        end,
+    Start = {mqctl_queue_client:new(),
+             mqctl_memory:start(null),
+             bytes_to_peek(mqctl_queues:type(Queue), rabbit_misc:version())},
     {Found, {Holding, _, _}} = lists:mapfoldl(Read, Start, lists:seq(1, Limit)),
 
     {Ids, Messages} = lists:unzip(lists:append(Found)),
@@ -98,7 +118,9 @@ peek(#{<<"queue">> := Names, <<"limit">> := Limit, <<"bodyBytes">> := BodyBytes,
 %% Returns the message's description in a list (empty if there is no message), and its size.
 read(quorum, Queue, Position, Describe, Client) ->
     Messages = mqctl_queue_client:read_at(Queue, [Position]),
-    {[ {undelivered, Describe(Message)} || Message <- Messages ], erlang:external_size(Messages), Client};
+    {[ {undelivered, Describe(Message)} || Message <- Messages ],
+     erlang:external_size(Messages),
+     Client};
 %% The only way to see a message in a classic queue is to have it delivered. That's safe: there is
 %% no delivery limit, and a requeued message keeps its position, even if this process is killed.
 read(classic, Queue, _Position, Describe, Client) ->

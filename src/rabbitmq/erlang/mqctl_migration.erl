@@ -4,7 +4,12 @@
 %% Source for the keys: RabbitMQ documentation, Configuring Dynamic Shovels.
 -module(mqctl_migration).
 
--export([inventory/1, create_user/1, delete_user/1, create_shovels/1, delete_shovels/1, percent_encode/1]).
+-export([inventory/1,
+         create_user/1,
+         delete_user/1,
+         create_shovels/1,
+         delete_shovels/1,
+         percent_encode/1]).
 
 
 %% What a cluster contains. `clients` is `null` if a broker didn't respond.
@@ -15,19 +20,23 @@ inventory(#{<<"user">> := User, <<"prefix">> := Prefix}) ->
     Transient = [ mqctl_queues:counts(Queue) || Queue <- mqctl_queues:all(), not can_move(Queue) ],
     #{
       version => list_to_binary(rabbit_misc:version()),
-      queues => [ Queue || #{durable := true, name := Name} = Queue <- Queues, not is_reserved(Name) ],
+      queues => [ Queue
+                  || #{durable := true, name := Name} = Queue <- Queues, not is_reserved(Name) ],
       transientMessages => lists:sum([ Ready || #{ready := Ready} <- Transient ]),
-      clients => mqctl_errors:or_null(fun() -> mqctl_clients:addresses(<<"Shovel ", Prefix/binary>>) end),
+      clients =>
+          mqctl_errors:or_null(fun() -> mqctl_clients:addresses(<<"Shovel ", Prefix/binary>>) end),
       plugins => rabbit_plugins:active(),
       hasMigrationUser => exists(User),
-      shovels => [ #{vhost => mqctl_text:from_bytes(Vhost), name => mqctl_text:from_bytes(Name)} || {Vhost, Name} <- Own ],
+      shovels => [ #{vhost => mqctl_text:from_bytes(Vhost), name => mqctl_text:from_bytes(Name)}
+                   || {Vhost, Name} <- Own ],
       otherLinks => length(Foreign) + length(parameters(<<"federation-upstream">>))
      }.
 
 
 can_move(Queue) ->
     {resource, _, queue, Name} = amqqueue:get_name(Queue),
-    amqqueue:is_durable(Queue) andalso not is_pid(amqqueue:get_exclusive_owner(Queue)) andalso not is_reserved(Name).
+    amqqueue:is_durable(Queue) andalso not is_pid(amqqueue:get_exclusive_owner(Queue)) andalso
+    not is_reserved(Name).
 
 
 %% Brokers reject these names from shovels and imports.
@@ -37,8 +46,11 @@ is_reserved(_Name) -> false.
 
 %% Returns `{Vhost, Name}` pairs, split into the migration's shovels and all others.
 shovels(Prefix) ->
-    All = [ {proplists:get_value(vhost, Row), proplists:get_value(name, Row)} || Row <- parameters(<<"shovel">>) ],
-    lists:partition(fun({_, Name}) -> binary:longest_common_prefix([Name, Prefix]) =:= byte_size(Prefix) end, All).
+    All = [ {proplists:get_value(vhost, Row), proplists:get_value(name, Row)}
+            || Row <- parameters(<<"shovel">>) ],
+    lists:partition(
+      fun({_, Name}) -> binary:longest_common_prefix([Name, Prefix]) =:= byte_size(Prefix) end,
+      All).
 
 
 parameters(Component) ->
@@ -55,7 +67,9 @@ create_user(#{<<"user">> := User, <<"vhosts">> := Vhosts} = Input) ->
             true -> rabbit_auth_backend_internal:change_password(User, Password, By);
             false -> rabbit_auth_backend_internal:add_user(User, Password, By)
         end,
-    [ ok = rabbit_auth_backend_internal:set_permissions(User, mqctl_text:to_bytes(Vhost), <<>>, <<>>, <<".*">>, By)
+    [ ok =
+          rabbit_auth_backend_internal:set_permissions(
+            User, mqctl_text:to_bytes(Vhost), <<>>, <<>>, <<".*">>, By)
       || Vhost <- Vhosts ],
 
     case rabbit_access_control:check_user_pass_login(User, Password) of
@@ -77,14 +91,22 @@ exists(User) ->
 %% Both clusters share the Erlang cookie and the profile's password, so each can derive this without
 %% transferring or storing anything. The result reveals neither secret.
 password(#{<<"user">> := User, <<"password">> := ProfilePassword}) ->
-    mqctl_credentials:fingerprint([atom_to_binary(erlang:get_cookie(), utf8), 0, ProfilePassword, 0, User]).
+    mqctl_credentials:fingerprint(
+      [atom_to_binary(erlang:get_cookie(), utf8), 0, ProfilePassword, 0, User]).
 
 
 %% Leaves existing shovels alone, because recreating one would deliver its in-flight messages twice.
 -spec create_shovels(map()) -> ok.
-create_shovels(#{<<"user">> := User, <<"prefix">> := Prefix, <<"host">> := Host, <<"queues">> := Queues} = Input) ->
+create_shovels(#{
+                 <<"user">> := User,
+                 <<"prefix">> := Prefix,
+                 <<"host">> := Host,
+                 <<"queues">> := Queues
+                } = Input) ->
     Source = ["amqp://", User, ":", password(Input), "@", Host, "/"],
-    [ ok = rabbit_runtime_parameters:set(Vhost, <<"shovel">>, Name, shovel(Source, Vhost, Queue), <<"mqctl">>)
+    [ ok =
+          rabbit_runtime_parameters:set(
+            Vhost, <<"shovel">>, Name, shovel(Source, Vhost, Queue), <<"mqctl">>)
       || Names <- Queues,
          [Vhost, Queue] <- [[ mqctl_text:to_bytes(Text) || Text <- Names ]],
          Name <- [<<Prefix/binary, Queue/binary>>],
@@ -92,7 +114,8 @@ create_shovels(#{<<"user">> := User, <<"prefix">> := Prefix, <<"host">> := Host,
     ok.
 
 
-%% The local end needs no user. The source keeps each message until the destination has confirmed it.
+%% The local end needs no user. The source keeps each message until the destination has confirmed
+%% it.
 shovel(Source, Vhost, Queue) ->
     [{<<"src-protocol">>, <<"amqp091">>},
      {<<"src-uri">>, iolist_to_binary([Source, percent_encode(Vhost)])},
@@ -115,7 +138,8 @@ percent_encode(Bytes) ->
 -spec delete_shovels(map()) -> ok.
 delete_shovels(#{<<"prefix">> := Prefix, <<"queues">> := Queues}) ->
     {Own, _Foreign} = shovels(Prefix),
-    Named = [ {mqctl_text:to_bytes(Vhost), iolist_to_binary([Prefix, mqctl_text:to_bytes(Queue)])} || [Vhost, Queue] <- Queues ],
+    Named = [ {mqctl_text:to_bytes(Vhost), iolist_to_binary([Prefix, mqctl_text:to_bytes(Queue)])}
+              || [Vhost, Queue] <- Queues ],
     clear([ Shovel || Shovel <- Named, lists:member(Shovel, Own) ]);
 delete_shovels(#{<<"prefix">> := Prefix}) ->
     {Own, _Foreign} = shovels(Prefix),
@@ -123,5 +147,6 @@ delete_shovels(#{<<"prefix">> := Prefix}) ->
 
 
 clear(Shovels) ->
-    [ rabbit_runtime_parameters:clear(Vhost, <<"shovel">>, Name, <<"mqctl">>) || {Vhost, Name} <- Shovels ],
+    [ rabbit_runtime_parameters:clear(Vhost, <<"shovel">>, Name, <<"mqctl">>)
+      || {Vhost, Name} <- Shovels ],
     ok.

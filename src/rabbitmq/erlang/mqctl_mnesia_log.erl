@@ -9,7 +9,9 @@
 -spec print(file:filename()) -> ok.
 print(Dir) ->
     [ print_file(Name, Path)
-      || Name <- ["DECISION_TAB.LOG", "LATEST.LOG"], Path <- [filename:join(Dir, Name)], filelib:is_file(Path) ],
+      || Name <- ["DECISION_TAB.LOG", "LATEST.LOG"],
+         Path <- [filename:join(Dir, Name)],
+         filelib:is_file(Path) ],
     ok.
 
 
@@ -39,5 +41,6 @@ print_entry(_Other) -> ok.
 
 print_event(Event, Peer, LocalTime) ->
     Epoch = calendar:datetime_to_gregorian_seconds({{1970, 1, 1}, {0, 0, 0}}),
-    Seconds = calendar:datetime_to_gregorian_seconds(erlang:localtime_to_universaltime(LocalTime)) - Epoch,
+    Seconds = calendar:datetime_to_gregorian_seconds(erlang:localtime_to_universaltime(LocalTime)) -
+        Epoch,
     io:format("~s ~s ~b~n", [Event, Peer, Seconds]).

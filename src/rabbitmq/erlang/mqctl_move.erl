@@ -1,4 +1,5 @@
-%% Moves messages between the queues of a virtual host, in batches: take, deliver, wait for the confirms, acknowledge.
+%% Moves messages between the queues of a virtual host, in batches: take, deliver, wait for the
+%% confirms, acknowledge.
 -module(mqctl_move).
 
 -export([move/1]).
@@ -12,14 +13,28 @@
 move(#{<<"queue">> := Names, <<"to">> := To, <<"limit">> := Limit} = Input) ->
     Destination =
         case To of
-            null -> {origins, mqctl_origins:trusted(maps:get(<<"origins">>, Input), mqctl_messages:lookup(Names))};
+            null ->
+                {origins, mqctl_origins:trusted(maps:get(<<"origins">>, Input),
+                                                mqctl_messages:lookup(Names))};
             _ -> mqctl_text:to_bytes(To)
         end,
     lock(Names, 120),
 
-    Job = #{names => Names, destination => Destination, limit => Limit, deadline => erlang:monotonic_time(millisecond) + 3000},
-    Start = #{moved => 0, obstacle => null, memory => mqctl_memory:start(maps:get(<<"memoryBaseline">>, Input, null))},
-    #{moved := Moved, obstacle := Obstacle, memory := Memory} = batches(Job, Start, mqctl_queue_client:new()),
+    Job = #{
+            names => Names,
+            destination => Destination,
+            limit => Limit,
+            deadline =>
+                erlang:monotonic_time(millisecond) + 3000
+           },
+    Start = #{
+              moved => 0,
+              obstacle => null,
+              memory =>
+                  mqctl_memory:start(maps:get(<<"memoryBaseline">>, Input, null))
+             },
+    #{moved := Moved, obstacle := Obstacle, memory := Memory} =
+        batches(Job, Start, mqctl_queue_client:new()),
     #{
       moved => Moved,
       obstacle => Obstacle,
@@ -44,13 +59,16 @@ lock(Names, Attempts) ->
 
 batches(#{limit := Limit}, #{moved := Limit} = Progress, _Client) ->
     Progress;
-batches(#{names := Names, destination := Destination, limit := Limit, deadline := Deadline} = Job, Progress, Client) ->
+batches(#{names := Names, destination := Destination, limit := Limit, deadline := Deadline} = Job,
+        Progress,
+        Client) ->
     %% This process holds no messages between batches.
     mqctl_limits:safe_point(),
 
     #{moved := Moved, memory := Memory} = Progress,
     Source = mqctl_messages:lookup(Names),
-    case {[ Alarm || {{resource_limit, _, _}, _} = Alarm <- rabbit_alarm:get_alarms() ], mqctl_messages:depth(Source)} of
+    case {[ Alarm || {{resource_limit, _, _}, _} = Alarm <- rabbit_alarm:get_alarms() ],
+          mqctl_messages:depth(Source)} of
         {[_ | _], _} ->
             Progress#{obstacle := obstacle(alarm, name(Source))};
         {_, null} ->
@@ -58,9 +76,15 @@ batches(#{names := Names, destination := Destination, limit := Limit, deadline :
         {_, #{ready := 0}} ->
             Progress;
         {_, #{ready := Ready} = Depth} ->
-            {Batch, Next} = batch(Source, Destination, lists:min([Limit - Moved, Ready, 1000]), Depth, Client),
+            {Batch, Next} =
+                batch(Source, Destination, lists:min([Limit - Moved, Ready, 1000]), Depth, Client),
             #{moved := Count, obstacle := Obstacle, targets := Targets, sizes := Sizes} = Batch,
-            After = #{moved => Moved + Count, obstacle => Obstacle, memory => mqctl_memory:release(Source, Targets, Sizes, Memory)},
+            After = #{
+                      moved => Moved + Count,
+                      obstacle => Obstacle,
+                      memory =>
+                          mqctl_memory:release(Source, Targets, Sizes, Memory)
+                     },
 
             case Obstacle =:= null andalso erlang:monotonic_time(millisecond) < Deadline of
                 true -> batches(Job, After, Next);
@@ -86,7 +110,8 @@ empty_batch(Obstacle) ->
 %% Other consumers keep taking their share. A full batch would wait for messages that never arrive,
 %% or get larger ones than the preview saw.
 share(Count, #{consumers := 0}) -> Count;
-share(Count, #{ready := Ready, consumers := Consumers}) -> max(1, min(Count div 2, Ready div (1 + Consumers))).
+share(Count, #{ready := Ready, consumers := Consumers}) ->
+    max(1, min(Count div 2, Ready div (1 + Consumers))).
 
 
 %% Returns how many messages to take. A quorum queue must not deliver more than a batch holds, or a
@@ -101,8 +126,11 @@ preview(Type, Source, Destination, MaxCount) ->
             {mqctl_queue_client:batch_size(Source, MaxCount), null};
         {quorum, _} ->
             %% The time to read a message grows with its position.
-            Messages = mqctl_queue_client:read_at(Source, lists:seq(1, mqctl_queue_client:batch_size(Source, min(MaxCount, 100)))),
-            {Routed, Obstacle} = route(Source, Destination, lists:seq(1, length(Messages)), Messages),
+            Messages = mqctl_queue_client:read_at(
+                         Source,
+                         lists:seq(1, mqctl_queue_client:batch_size(Source, min(MaxCount, 100)))),
+            {Routed, Obstacle} =
+                route(Source, Destination, lists:seq(1, length(Messages)), Messages),
             {length(Routed), Obstacle}
     end.
 
@@ -115,22 +143,34 @@ transfer(Source, _Destination, [], Client) ->
 transfer(Source, Destination, Taken, Client) ->
     {Ids, Messages} = lists:unzip(Taken),
     {Routed, Obstacle} = route(Source, Destination, Ids, Messages),
-    {Confirmed, Delivered} = mqctl_queue_client:deliver(keep_persistent(mqctl_queues:type(Source), Routed), Client),
+    {Confirmed, Delivered} =
+        mqctl_queue_client:deliver(keep_persistent(mqctl_queues:type(Source), Routed), Client),
     Settled = mqctl_queue_client:settle(Source, complete, Confirmed, Delivered),
 
     Unmoved = Ids -- Confirmed,
-    Next = give_back(mqctl_queues:type(Source), Source, [ lists:keyfind(Id, 1, Taken) || Id <- Unmoved ], Settled),
+    Next = give_back(mqctl_queues:type(Source),
+                     Source,
+                     [ lists:keyfind(Id, 1, Taken) || Id <- Unmoved ],
+                     Settled),
 
     {_, Targets, _} = lists:unzip3(Routed),
     Sizes = lists:map(fun erlang:external_size/1, Messages),
-    Batch = #{moved => length(Confirmed), obstacle => Obstacle, targets => lists:usort(Targets), sizes => Sizes},
+    Batch =
+        #{
+          moved => length(Confirmed),
+          obstacle => Obstacle,
+          targets => lists:usort(Targets),
+          sizes =>
+              Sizes
+         },
     case [ Queue || Id <- Unmoved, {_, Queue, _} <- [lists:keyfind(Id, 1, Routed)] ] of
         [] -> {Batch, Next};
         [Target | _] -> {Batch#{obstacle := obstacle(unconfirmed, name(Target))}, Next}
     end.
 
 
-%% A quorum queue keeps every message across a restart, but a classic queue only the persistent ones.
+%% A quorum queue keeps every message across a restart, but a classic queue only the persistent
+%% ones.
 keep_persistent(classic, Routed) ->
     Routed;
 keep_persistent(quorum, Routed) ->
@@ -150,7 +190,8 @@ give_back(classic, Source, Taken, Client) ->
 %% for the copy's.
 give_back(quorum, Source, Taken, Client) ->
     Copies = [ {Id, Source, Message} || {Id, Message} <- Taken ],
-    {Copied, _} = mqctl_queue_client:run(fun(Other) -> mqctl_queue_client:deliver(Copies, Other) end),
+    {Copied, _} =
+        mqctl_queue_client:run(fun(Other) -> mqctl_queue_client:deliver(Copies, Other) end),
 
     Settled = mqctl_queue_client:settle(Source, complete, Copied, Client),
     mqctl_queue_client:settle(Source, requeue, [ Id || {Id, _} <- Taken ] -- Copied, Settled).
@@ -162,17 +203,20 @@ route(Source, Destination, Ids, Messages) ->
         case Destination of
             {origins, Trusted} ->
                 {Claimed, Restored} = lists:unzip(mqctl_message:to_origins(Messages)),
-                {mqctl_origins:check(Claimed, mqctl_message:exchanges(Messages), Trusted), Restored};
+                {mqctl_origins:check(Claimed, mqctl_message:exchanges(Messages), Trusted),
+                 Restored};
             _ ->
                 {lists:duplicate(length(Ids), Destination), Messages}
         end,
     Published = mqctl_message:as_published(Addressed),
     Targets = [ {Name, if_safe(Destination, target(Source, Name))} || Name <- lists:usort(Names) ],
 
-    Unlimited = maps:from_list([ {Name, Queue} || {Name, {Queue, unlimited, unlimited}} <- Targets ]),
+    Unlimited =
+        maps:from_list([ {Name, Queue} || {Name, {Queue, unlimited, unlimited}} <- Targets ]),
     case map_size(Unlimited) =:= length(Targets) of
         true ->
-            Queues = lists:zipwith(fun maps:get/2, Names, lists:duplicate(length(Names), Unlimited)),
+            Queues =
+                lists:zipwith(fun maps:get/2, Names, lists:duplicate(length(Names), Unlimited)),
             {lists:zip3(Ids, Queues, Published), null};
         false ->
             admit(lists:zip3(Ids, Names, Published), maps:from_list(Targets), [])
@@ -188,8 +232,12 @@ admit([{Id, Name, Message} | Rest], Targets, Admitted) ->
             {lists:reverse(Admitted), Obstacle};
         {Queue, Length, Bytes} ->
             case {room(Length, 1), room(Bytes, mqctl_message:bytes(Message))} of
-                {LengthLeft, BytesLeft} when LengthLeft < 0; BytesLeft < 0 -> {lists:reverse(Admitted), obstacle(full, Name)};
-                {LengthLeft, BytesLeft} -> admit(Rest, Targets#{Name := {Queue, LengthLeft, BytesLeft}}, [{Id, Queue, Message} | Admitted])
+                {LengthLeft, BytesLeft} when LengthLeft < 0; BytesLeft < 0 ->
+                    {lists:reverse(Admitted), obstacle(full, Name)};
+                {LengthLeft, BytesLeft} ->
+                    admit(Rest,
+                          Targets#{Name := {Queue, LengthLeft, BytesLeft}},
+                          [{Id, Queue, Message} | Admitted])
             end
     end.
 
@@ -199,11 +247,13 @@ target(Source, none) ->
     {obstacle, obstacle(noOrigin, name(Source))};
 target(Source, {forged, Name}) ->
     case target(Source, Name) of
-        {obstacle, #{cause := Cause}} = Obstacle when Cause =:= missing; Cause =:= noOrigin -> Obstacle;
+        {obstacle, #{cause := Cause}} =
+            Obstacle when Cause =:= missing; Cause =:= noOrigin -> Obstacle;
         _ -> {obstacle, obstacle(forged, Name)}
     end;
 target(Source, Name) ->
-    case Name =/= name(Source) andalso rabbit_amqqueue:lookup(setelement(4, amqqueue:get_name(Source), Name)) of
+    case Name =/= name(Source) andalso
+         rabbit_amqqueue:lookup(setelement(4, amqqueue:get_name(Source), Name)) of
         false -> target(Source, none);
         {ok, Queue} -> with_room(Queue, mqctl_queues:type(Queue));
         _ -> {obstacle, obstacle(missing, Name)}
@@ -214,7 +264,8 @@ target(Source, Name) ->
 %% origin.
 if_safe({origins, _}, {Queue, _Length, _Bytes} = Target) ->
     Settings = mqctl_queues:settings(Queue),
-    DeletesExpired = is_map_key(<<"message-ttl">>, Settings) andalso not is_map_key(<<"dead-letter-exchange">>, Settings),
+    DeletesExpired = is_map_key(<<"message-ttl">>, Settings) andalso
+        not is_map_key(<<"dead-letter-exchange">>, Settings),
     case DeletesExpired orelse mqctl_messages:is_temporary(Queue) of
         true -> {obstacle, obstacle(transient, name(Queue))};
         false -> Target

@@ -20,19 +20,26 @@
 list(#{<<"queue">> := Names, <<"limit">> := Limit}) ->
     Source = mqctl_messages:lookup(Names),
 
-    %% One search covers the arguments and the policies, and is much faster than reading the settings.
+    %% One search covers the arguments and the policies, and is much faster than reading the
+    %% settings.
     Word = binary:compile_pattern(<<"dead-letter-exchange">>),
-    Origins = among([ Queue || Queue <- rabbit_amqqueue:list(vhost(Source)), binary:match(term_to_binary(Queue), Word) =/= nomatch ], Source),
+    Origins = among([ Queue
+                      || Queue <- rabbit_amqqueue:list(vhost(Source)),
+                         binary:match(term_to_binary(Queue), Word) =/= nomatch ],
+                    Source),
 
     Messages =
         case mqctl_queues:type(Source) of
-            quorum -> mqctl_queue_client:read_at(Source, lists:seq(1, mqctl_queue_client:batch_size(Source, min(Limit, 100))));
+            quorum ->
+                mqctl_queue_client:read_at(
+                  Source, lists:seq(1, mqctl_queue_client:batch_size(Source, min(Limit, 100))));
             classic -> []
         end,
     {Claimed, _} = lists:unzip(mqctl_message:to_origins(Messages)),
     #{
       possible => [ mqctl_text:from_bytes(Name) || Name <- lists:sort(maps:keys(Origins)) ],
-      next => [ to_json(Origin) || Origin <- check(Claimed, mqctl_message:exchanges(Messages), Origins) ]
+      next => [ to_json(Origin)
+                || Origin <- check(Claimed, mqctl_message:exchanges(Messages), Origins) ]
      }.
 
 
@@ -44,7 +51,8 @@ to_json(Name) -> #{queue => mqctl_text:from_bytes(Name), isTrusted => true}.
 %% Narrows the queues from a plan to the ones that still dead-letter to the source.
 -spec trusted([binary()], queue()) -> origins().
 trusted(Names, Source) ->
-    Found = [ rabbit_amqqueue:lookup(rabbit_misc:r(vhost(Source), queue, mqctl_text:to_bytes(Name))) || Name <- Names ],
+    Found = [ rabbit_amqqueue:lookup(rabbit_misc:r(vhost(Source), queue, mqctl_text:to_bytes(Name)))
+              || Name <- Names ],
     among([ Queue || {ok, Queue} <- Found ], Source).
 
 
@@ -62,18 +70,22 @@ check(Claimed, Exchanges, Origins) ->
 among(Queues, Source) ->
     Name = amqqueue:get_name(Source),
     Routes = routes([Name], alternates(vhost(Source)), #{}),
-    Addresses = [ {element(4, amqqueue:get_name(Queue)), dead_letter_address(Queue)} || Queue <- Queues ],
+    Addresses = [ {element(4, amqqueue:get_name(Queue)), dead_letter_address(Queue)}
+                  || Queue <- Queues ],
 
     %% Many queues share one address.
     Distinct = lists:usort([ Address || {_, Address} <- Addresses ]),
     Arrives = maps:from_list([ {Address, arrives(Address, Name, Routes)} || Address <- Distinct ]),
-    maps:from_list([ {Origin, Exchange} || {Origin, {Exchange, _} = Address} <- Addresses, map_get(Address, Arrives) ]).
+    maps:from_list([ {Origin, Exchange}
+                     || {Origin, {Exchange, _} = Address} <- Addresses,
+                        map_get(Address, Arrives) ]).
 
 
 %% Without a dead-letter routing key, each message keeps its own.
 dead_letter_address(Queue) ->
     case mqctl_queues:settings(Queue) of
-        #{<<"dead-letter-exchange">> := Exchange, <<"dead-letter-routing-key">> := Key} -> {mqctl_text:to_bytes(Exchange), mqctl_text:to_bytes(Key)};
+        #{<<"dead-letter-exchange">> := Exchange, <<"dead-letter-routing-key">> := Key} ->
+            {mqctl_text:to_bytes(Exchange), mqctl_text:to_bytes(Key)};
         #{<<"dead-letter-exchange">> := Exchange} -> {mqctl_text:to_bytes(Exchange), any};
         _ -> none
     end.
@@ -82,14 +94,18 @@ dead_letter_address(Queue) ->
 %% The default exchange routes to every queue, so it proves nothing without a fixed key.
 arrives(none, _Source, _Routes) -> false;
 arrives({<<>>, Key}, Source, _Routes) -> Key =:= element(4, Source);
-arrives({Exchange, Key}, Source, Routes) -> lists:member(setelement(3, setelement(4, Source, Exchange), exchange), senders([Source], Key, Routes, [])).
+arrives({Exchange, Key}, Source, Routes) ->
+    lists:member(setelement(3, setelement(4, Source, Exchange), exchange),
+                 senders([Source], Key, Routes, [])).
 
 
 %% The exchanges from which a message with this key reaches one of the destinations.
 senders([], _Key, _Routes, Found) ->
     Found;
 senders([Destination | Rest], Key, Routes, Found) ->
-    New = lists:usort([ From || {From, Type, Pattern} <- map_get(Destination, Routes), matches(Type, Pattern, Key) ]) -- Found,
+    New = lists:usort([ From
+                        || {From, Type, Pattern} <- map_get(Destination, Routes),
+                           matches(Type, Pattern, Key) ]) -- Found,
     senders(New ++ Rest, Key, Routes, New ++ Found).
 
 
@@ -102,15 +118,20 @@ routes([Destination | Rest], Alternates, Routes) ->
     Bound = [ {From, element(3, Exchange), Pattern}
               || {binding, From, Pattern, _, _} <- rabbit_binding:list_for_destination(Destination),
                  {ok, Exchange} <- [rabbit_exchange:lookup(From)] ],
-    Incoming = Bound ++ [ {From, fanout, <<>>} || {From, Alternate} <- Alternates, Alternate =:= Destination ],
-    routes([ From || {From, _, _} <- Incoming ] ++ Rest, Alternates, Routes#{Destination => Incoming}).
+    Incoming = Bound ++
+        [ {From, fanout, <<>>} || {From, Alternate} <- Alternates, Alternate =:= Destination ],
+    routes([ From || {From, _, _} <- Incoming ] ++ Rest,
+           Alternates,
+           Routes#{Destination => Incoming}).
 
 
 %% Pairs each exchange with its alternate exchange, if it has one.
 alternates(Vhost) ->
     Setting = <<"alternate-exchange">>,
     [ {element(2, Exchange), rabbit_misc:r(Vhost, exchange, Alternate)}
-      || Exchange <- rabbit_exchange:list(Vhost), Alternate <- [rabbit_policy:get_arg(Setting, Setting, Exchange)], is_binary(Alternate) ].
+      || Exchange <- rabbit_exchange:list(Vhost),
+         Alternate <- [rabbit_policy:get_arg(Setting, Setting, Exchange)],
+         is_binary(Alternate) ].
 
 
 %% Other exchange types don't route by comparing the key.

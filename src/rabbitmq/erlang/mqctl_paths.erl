@@ -4,8 +4,8 @@
 -export([on_volume/2, resolve/1]).
 
 
-%% Resolves the links in an absolute path. If it leads to the volume, the result starts with `Mount`,
-%% which may itself be a link.
+%% Resolves the links in an absolute path. If it leads to the volume, the result starts with
+%% `Mount`, which may itself be a link.
 -spec on_volume(binary(), binary()) -> binary().
 on_volume(Path, Mount) ->
     Parts = filename:split(resolve(Path)),

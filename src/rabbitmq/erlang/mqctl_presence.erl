@@ -8,19 +8,31 @@
 -spec read() -> map().
 read() ->
     Now = os:system_time(millisecond),
-    Published = ets:select(channel_exchange_metrics, [{{{'$1', '_'}, '$2', '_', '_', '_', '_'}, [{'>', '$2', 0}], [{{'$1', '$2'}}]}]),
-    Consumed = lists:usort([ Queue || {Queue, _Channel, _Prefetch, _Arguments} <- mqctl_channels:local_consumers() ]),
+    Published =
+        ets:select(channel_exchange_metrics,
+                   [{{{'$1', '_'}, '$2', '_', '_', '_', '_'}, [{'>', '$2', 0}], [{{'$1', '$2'}}]}]),
+    Consumed =
+        lists:usort(
+          [ Queue
+            || {Queue, _Channel, _Prefetch, _Arguments} <- mqctl_channels:local_consumers() ]),
     #{
-      connectedFor => maps:from_list([ {id(Pid), seconds_since(connected_at, Facts, Now)} || {Pid, Facts} <- ets:tab2list(connection_created) ]),
-      publishers => [ #{channel => id(Channel), messages => Count, idleFor => idle_for(Channel, Now)} || {Channel, Count} <- Published ],
-      temporaryQueues => mqctl_text:resource_names([ Queue || Queue <- Consumed, is_temporary(Queue) ]),
-      nonDurableQueues => mqctl_text:resource_names([ Queue || Queue <- Consumed, is_non_durable(Queue) ])
+      connectedFor => maps:from_list([ {id(Pid), seconds_since(connected_at, Facts, Now)}
+                                       || {Pid, Facts} <- ets:tab2list(connection_created) ]),
+      publishers =>
+          [ #{channel => id(Channel), messages => Count, idleFor => idle_for(Channel, Now)}
+            || {Channel, Count} <- Published ],
+      temporaryQueues =>
+          mqctl_text:resource_names([ Queue || Queue <- Consumed, is_temporary(Queue) ]),
+      nonDurableQueues =>
+          mqctl_text:resource_names([ Queue || Queue <- Consumed, is_non_durable(Queue) ])
      }.
 
 
 %% A channel records the time when it starts hibernating.
 idle_for(Channel, Now) ->
-    seconds_since(idle_since, lists:append([ Facts || {_, Facts} <- ets:lookup(channel_metrics, Channel) ]), Now).
+    seconds_since(idle_since,
+                  lists:append([ Facts || {_, Facts} <- ets:lookup(channel_metrics, Channel) ]),
+                  Now).
 
 
 seconds_since(Key, Facts, Now) ->
@@ -37,7 +49,8 @@ is_temporary(Name) ->
     case rabbit_amqqueue:lookup(Name) of
         {ok, Queue} ->
             amqqueue:is_auto_delete(Queue) orelse is_pid(amqqueue:get_exclusive_owner(Queue)) orelse
-            lists:keymember(<<"x-expires">>, 1, amqqueue:get_arguments(Queue)) orelse rabbit_policy:get(<<"expires">>, Queue) =/= undefined;
+            lists:keymember(<<"x-expires">>, 1, amqqueue:get_arguments(Queue)) orelse
+            rabbit_policy:get(<<"expires">>, Queue) =/= undefined;
         _ ->
             true
     end.

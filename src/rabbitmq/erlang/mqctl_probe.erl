@@ -1,14 +1,16 @@
-%% Acts as an AMQP client: logs in over the pod's address, opens a channel and publishes with a confirm.
+%% Acts as an AMQP client: logs in over the pod's address, opens a channel and publishes with a
+%% confirm.
 %%
-%% `doctor` reports the refusals in a broker's log. So the probe first asks how far it would get, goes only
-%% that far, and closes its connection properly.
+%% `doctor` reports the refusals in a broker's log. So the probe first asks how far it would get,
+%% goes only that far, and closes its connection properly.
 -module(mqctl_probe).
 
 -export([log_in/2]).
 
 
-%% Returns the stage that was `reached`, and the `refusal` if there was one. Returns `null` if there's nothing
-%% to test. An external backend isn't expected to know the user, unless the caller `expectsLogin`.
+%% Returns the stage that was `reached`, and the `refusal` if there was one. Returns `null` if
+%% there's nothing to test. An external backend isn't expected to know the user, unless the caller
+%% `expectsLogin`.
 -spec log_in([map()], map()) -> map() | null.
 log_in(Listeners, #{<<"username">> := Username, <<"password">> := Password} = Input) ->
     Usable = [ Listener
@@ -16,7 +18,8 @@ log_in(Listeners, #{<<"username">> := Username, <<"password">> := Password} = In
                   Listener <- Listeners,
                   maps:get(protocol, Listener) =:= Protocol,
                   mqctl_listeners:requirement(Listener) =:= null ],
-    IsExpected = maps:get(<<"expectsLogin">>, Input, false) orelse lists:member(<<"internal">>, mqctl_admission:backends()),
+    IsExpected = maps:get(<<"expectsLogin">>, Input, false) orelse
+        lists:member(<<"internal">>, mqctl_admission:backends()),
 
     case Usable =/= [] andalso IsExpected andalso mqctl_credentials:accepts(Username, Password) of
         true -> with_deadline(fun() -> attempt(hd(Usable), Username, Password) end);
@@ -26,23 +29,30 @@ log_in(_Listeners, _Input) ->
     null.
 
 
-%% A backend whose server drops packets can hang for minutes. Clients give up after about ten seconds.
+%% A backend whose server drops packets can hang for minutes. Clients give up after about ten
+%% seconds.
 with_deadline(Work) ->
     {Pid, Monitor} = spawn_monitor(fun() -> exit({shutdown, mqctl_errors:attempt(Work)}) end),
     receive
         {'DOWN', Monitor, _, _, {shutdown, {ok, Result}}} -> Result;
-        {'DOWN', Monitor, _, _, {shutdown, {failed, Message}}} -> mqctl_errors:fail("~ts", [Message])
+        {'DOWN', Monitor, _, _, {shutdown, {failed, Message}}} ->
+            mqctl_errors:fail("~ts", [Message])
     after
         10000 ->
             exit(Pid, kill),
-            #{reached => nothing, refusal => #{reason => <<"there was no response within 10 seconds">>}}
+            #{
+              reached => nothing,
+              refusal =>
+                  #{reason => <<"there was no response within 10 seconds">>}
+             }
     end.
 
 
 attempt(Listener, Username, Password) ->
     put(reached, nothing),
     try
-        [ throw({refused, Refusal}) || Refusal <- mqctl_admission:login_refusals(Username, <<"PLAIN">>) ],
+        [ throw({refused, Refusal})
+          || Refusal <- mqctl_admission:login_refusals(Username, <<"PLAIN">>) ],
         User = authenticate(Username, Password),
         Vhost = choose_vhost(User, Username, maps:get(address, Listener)),
 
@@ -66,30 +76,45 @@ authenticate(Username, Password) ->
 
 
 choose_vhost(User, Username, Address) ->
-    Granted = [ proplists:get_value(vhost, Row) || Row <- rabbit_auth_backend_internal:list_user_permissions(Username) ],
-    IsOpen = fun(Vhost) ->
-                     rabbit_vhost_sup_sup:is_vhost_alive(Vhost) andalso
-                     mqctl_errors:tolerate(fun() -> rabbit_access_control:check_vhost_access(User, Vhost, {ip, Address}, #{}) end) =:= ok
-             end,
+    Granted = [ proplists:get_value(vhost, Row)
+                || Row <- rabbit_auth_backend_internal:list_user_permissions(Username) ],
+    IsOpen =
+        fun(Vhost) ->
+                rabbit_vhost_sup_sup:is_vhost_alive(Vhost) andalso
+                mqctl_errors:tolerate(
+                  fun() ->
+                          rabbit_access_control:check_vhost_access(User, Vhost, {ip, Address}, #{})
+                  end) =:= ok
+        end,
     case lists:search(IsOpen, lists:sublist(lists:sort(Granted), 10)) of
         {value, Found} -> Found;
         false -> refuse(backends, "none of its virtual hosts can be opened")
     end.
 
 
-%% Source: AMQP 0-9-1, class `connection` (10), with the methods `start` (10), `tune` (30) and `open` (40).
-%% Each reply has the next number.
+%% Source: AMQP 0-9-1, class `connection` (10), with the methods `start` (10), `tune` (30) and
+%% `open` (40). Each reply has the next number.
 open(Listener, Plain, Vhost) ->
     Connection =
         case mqctl_listeners:connect(Listener) of
             {Transport, {ok, Socket}} -> {Transport, Socket};
-            {_, {error, Reason}} -> refuse(null, ["the connection fails (", mqctl_errors:cause(Reason), ")"])
+            {_, {error, Reason}} ->
+                refuse(null, ["the connection fails (", mqctl_errors:cause(Reason), ")"])
         end,
     send(Connection, <<"AMQP", 0, 0, 9, 1>>),
     await(Connection, {10, 10}),
 
     Properties = <<15, "connection_name", $S, 11:32, "mqctl probe">>,
-    StartOk = <<10:16, 11:16, (byte_size(Properties)):32, Properties/binary, 5, "PLAIN", (byte_size(Plain)):32, Plain/binary, 5, "en_US">>,
+    StartOk = <<10:16,
+                11:16,
+                (byte_size(Properties)):32,
+                Properties/binary,
+                5,
+                "PLAIN",
+                (byte_size(Plain)):32,
+                Plain/binary,
+                5,
+                "en_US">>,
     send(Connection, frame(1, 0, StartOk)),
     Tuning = await(Connection, {10, 30}),
 
@@ -106,20 +131,25 @@ use(Connection, User, Vhost) ->
     await(Connection, {20, 11}),
     put(reached, channel),
 
-    Check = fun() -> rabbit_access_control:check_resource_access(User, {resource, Vhost, exchange, <<>>}, write, #{}) end,
+    Check = fun() ->
+                    rabbit_access_control:check_resource_access(
+                      User, {resource, Vhost, exchange, <<>>}, write, #{})
+            end,
     mqctl_errors:tolerate(Check) =:= ok orelse refuse(backends, "it isn't allowed to publish"),
     rabbit_alarm:get_alarms() =:= [] andalso publish(Connection).
 
 
-%% `confirm.select` is 85.10, `basic.publish` 60.40 and `basic.ack` 60.80. Nobody can declare a queue that
-%% starts with `amq.`. The message is mandatory, so it comes back instead of counting as dropped.
+%% `confirm.select` is 85.10, `basic.publish` 60.40 and `basic.ack` 60.80. Nobody can declare a
+%% queue that starts with `amq.`. The message is mandatory, so it comes back instead of counting as
+%% dropped.
 publish(Connection) ->
     send(Connection, frame(1, 1, <<85:16, 10:16, 0>>)),
     await(Connection, {85, 11}),
 
     Body = binary:copy(<<0>>, 100),
     Method = frame(1, 1, <<60:16, 40:16, 0:16, 0, 15, "amq.mqctl-probe", 1>>),
-    send(Connection, [Method, frame(2, 1, <<60:16, 0:16, (byte_size(Body)):64, 0:16>>), frame(3, 1, Body)]),
+    send(Connection,
+         [Method, frame(2, 1, <<60:16, 0:16, (byte_size(Body)):64, 0:16>>), frame(3, 1, Body)]),
     await(Connection, {60, 80}),
     put(reached, confirm).
 
@@ -155,8 +185,10 @@ await(Connection, {Class, Method} = Expected) ->
     end.
 
 
-%% Access was checked in advance, so `precondition-failed` (406) and `not-allowed` (530) are about a limit.
-closed(<<Code:16, Length, Text:Length/binary, _/binary>>) when Code =:= 406; Code =:= 530 -> refuse(limits, Text);
+%% Access was checked in advance, so `precondition-failed` (406) and `not-allowed` (530) are about a
+%% limit.
+closed(<<Code:16, Length, Text:Length/binary,
+         _/binary>>) when Code =:= 406; Code =:= 530 -> refuse(limits, Text);
 closed(<<_Code:16, Length, Text:Length/binary, _/binary>>) -> refuse(null, Text).
 
 
@@ -168,4 +200,8 @@ read({Transport, Socket}, Length) ->
 
 
 refuse(Restriction, Reason) ->
-    throw({refused, #{restriction => Restriction, reason => mqctl_text:from_bytes(iolist_to_binary(Reason), 255)}}).
+    throw({refused, #{
+                      restriction => Restriction,
+                      reason =>
+                          mqctl_text:from_bytes(iolist_to_binary(Reason), 255)
+                     }}).

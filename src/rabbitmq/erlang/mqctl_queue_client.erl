@@ -1,6 +1,8 @@
-%% Takes messages from queues and delivers them to queues, through the interface that RabbitMQ's protocols use.
+%% Takes messages from queues and delivers them to queues, through the interface that RabbitMQ's
+%% protocols use.
 %%
-%% A channel would need an exchange, which replaces the routing key, and copies a message to the queues of its `CC` header.
+%% A channel would need an exchange, which replaces the routing key, and copies a message to the
+%% queues of its `CC` header.
 -module(mqctl_queue_client).
 
 -export([new/0, run/1, read_at/2, batch_size/2, take/3, deliver/2, settle/4]).
@@ -13,16 +15,25 @@
 %% Only one client per process. When the process exits, the queues take back all unsettled messages.
 -spec new() -> client().
 new() ->
-    #{queues => rabbit_queue_type:init(), tag => <<"mqctl">>, taken => [], confirmed => [], rejected => [], is_applied => false}.
+    #{
+      queues => rabbit_queue_type:init(),
+      tag => <<"mqctl">>,
+      taken => [],
+      confirmed => [],
+      rejected => [],
+      is_applied => false
+     }.
 
 
 %% Runs the fun with a second client, in a separate process.
 -spec run(fun((client()) -> Result)) -> Result.
 run(Work) ->
-    {_, Monitor} = spawn_monitor(fun() -> exit({shutdown, mqctl_errors:attempt(fun() -> Work(new()) end)}) end),
+    {_, Monitor} = spawn_monitor(
+                     fun() -> exit({shutdown, mqctl_errors:attempt(fun() -> Work(new()) end)}) end),
     receive
         {'DOWN', Monitor, process, _, {shutdown, {ok, Result}}} -> Result;
-        {'DOWN', Monitor, process, _, {shutdown, {failed, Error}}} -> mqctl_errors:fail("~ts", [Error]);
+        {'DOWN', Monitor, process, _, {shutdown, {failed, Error}}} ->
+            mqctl_errors:fail("~ts", [Error]);
         {'DOWN', Monitor, process, _, Reason} -> error(Reason)
     end.
 
@@ -64,14 +75,22 @@ halve_until_it_fits(Queue, Count) ->
     end.
 
 
-%% Asks the leader what a new consumer would get. Its state machine is a pure function, and a query discards the new state, so
-%% nothing is delivered. Reading the messages instead would take longer than moving them.
+%% Asks the leader what a new consumer would get. Its state machine is a pure function, and a query
+%% discards the new state, so nothing is delivered. Reading the messages instead would take longer
+%% than moving them.
 bytes_of_next(Queue, Count) ->
-    Entry = #{index => 1 bsl 40, term => 1, system_time => os:system_time(millisecond), machine_version => rabbit_fifo:version()},
-    Checkout = rabbit_fifo:make_checkout({<<"mqctl">>, self()}, {once, Count, simple_prefetch}, #{}),
+    Entry = #{
+              index => 1 bsl 40,
+              term => 1,
+              system_time => os:system_time(millisecond),
+              machine_version => rabbit_fifo:version()
+             },
+    Checkout =
+        rabbit_fifo:make_checkout({<<"mqctl">>, self()}, {once, Count, simple_prefetch}, #{}),
     Query = fun(State) ->
                     #{checkout_message_bytes := Before} = rabbit_fifo:overview(State),
-                    #{checkout_message_bytes := After} = rabbit_fifo:overview(element(1, rabbit_fifo:apply(Entry, Checkout, State))),
+                    #{checkout_message_bytes := After} =
+                        rabbit_fifo:overview(element(1, rabbit_fifo:apply(Entry, Checkout, State))),
                     After - Before
             end,
     case ra:local_query(amqqueue:get_pid(Queue), Query) of
@@ -101,7 +120,9 @@ dequeue(Queue, Count, #{queues := Queues, tag := Tag} = Client) ->
               end,
     {Replies, _Room} = lists:mapfoldl(Dequeue, batch_bytes(), lists:seq(1, Count)),
     case lists:keyfind(ok, 1, Replies) of
-        {ok, _, _, Next} -> {[ {Id, Message} || {ok, _, {_, _, Id, _, Message}, _} <- Replies ], Client#{queues := Next}};
+        {ok, _, _, Next} ->
+            {[ {Id, Message} || {ok, _, {_, _, Id, _, Message}, _} <- Replies ],
+             Client#{queues := Next}};
         false -> {[], Client}
     end.
 
@@ -133,7 +154,10 @@ consume(Queue, Count, #{queues := Queues} = Client) ->
 
 cancel(Queue, Tag, Queues) ->
     case erlang:function_exported(rabbit_queue_type, cancel, 3) of
-        true -> rabbit_queue_type:cancel(Queue, #{consumer_tag => Tag, reason => cancel, user => <<"mqctl">>}, Queues);
+        true ->
+            rabbit_queue_type:cancel(Queue,
+                                     #{consumer_tag => Tag, reason => cancel, user => <<"mqctl">>},
+                                     Queues);
         false -> rabbit_queue_type:cancel(Queue, Tag, undefined, <<"mqctl">>, Queues)
     end.
 
@@ -145,7 +169,10 @@ deliver(Deliveries, #{queues := Queues} = Client) ->
     Waiting = track(lists:append(Actions), Client#{queues := Sent}),
 
     Count = length(Deliveries),
-    HasAll = fun(#{confirmed := Accepted, rejected := Rejected}) -> length(Accepted) + length(Rejected) >= Count end,
+    HasAll = fun(#{confirmed := Accepted, rejected := Rejected}) ->
+                     length(Accepted) +
+                     length(Rejected) >= Count
+             end,
     #{confirmed := Confirmed, queues := Answered} = await(HasAll, 20, Waiting),
     {lists:sort(Confirmed), Client#{queues := Answered}}.
 
@@ -156,12 +183,15 @@ deliverer() ->
     case erlang:function_exported(rabbit_queue_type, deliver, 4) of
         true ->
             fun({Id, Queue, Message}, Queues) ->
-                    {ok, Next, Actions} = rabbit_queue_type:deliver([Queue], Message, #{correlation => Id}, Queues),
+                    {ok, Next, Actions} =
+                        rabbit_queue_type:deliver([Queue], Message, #{correlation => Id}, Queues),
                     {Actions, Next}
             end;
         false ->
             fun({Id, Queue, Message}, Queues) ->
-                    {ok, Next, Actions} = rabbit_queue_type:deliver([Queue], rabbit_basic:delivery(false, true, Message, Id), Queues),
+                    {ok, Next, Actions} =
+                        rabbit_queue_type:deliver(
+                          [Queue], rabbit_basic:delivery(false, true, Message, Id), Queues),
                     {Actions, Next}
             end
     end.
@@ -176,7 +206,12 @@ settle(Queue, Outcome, Ids, #{queues := Queues, tag := Tag} = Client) ->
     {ok, Sent, _} = rabbit_queue_type:settle(Name, Outcome, Tag, Ids, Queues),
 
     %% A classic queue doesn't reply, but handles requests in order.
-    Waiting = Client#{queues := Sent, is_applied := mqctl_queues:type(Queue) =:= classic, settling => Name},
+    Waiting = Client#{
+                queues := Sent,
+                is_applied := mqctl_queues:type(Queue) =:= classic,
+                settling =>
+                    Name
+               },
     case await(fun(#{is_applied := IsApplied}) -> IsApplied end, 20, Waiting) of
         #{is_applied := true, queues := Applied} -> Client#{queues := Applied};
         _ -> mqctl_errors:fail("the queue did not confirm an acknowledgment")
@@ -204,12 +239,14 @@ await_until(Condition, Deadline, Client) ->
 
 handle({queue_event, Name, Event}, #{queues := Queues} = Client) ->
     case {rabbit_queue_type:handle_event(Name, Event, Queues), Event, Client} of
-        {{ok, Next, _}, {_, {applied, _}}, #{settling := Name}} -> Client#{queues := Next, is_applied := true};
+        {{ok, Next, _}, {_, {applied, _}}, #{settling := Name}} ->
+            Client#{queues := Next, is_applied := true};
         {{ok, Next, Actions}, _, _} -> track(Actions, Client#{queues := Next});
         _Deleted -> Client
     end;
 %% Classic queues in RabbitMQ 3.10 reply like this until all feature flags are enabled.
-handle({Answer, _, Pid} = Event, #{queues := Queues} = Client) when Answer =:= confirm; Answer =:= reject_publish ->
+handle({Answer, _, Pid} = Event,
+       #{queues := Queues} = Client) when Answer =:= confirm; Answer =:= reject_publish ->
     handle({queue_event, rabbit_queue_type:find_name_from_pid(Pid, Queues), Event}, Client);
 handle(_Other, Client) ->
     Client.
@@ -218,7 +255,10 @@ handle(_Other, Client) ->
 %% Since RabbitMQ 4.3, a rejection includes a reason before the IDs.
 track(Actions, #{taken := Taken, confirmed := Confirmed, rejected := Rejected} = Client) ->
     Client#{
-      taken := Taken ++ [ {Id, Message} || {deliver, _, _, Messages} <- Actions, {_, _, Id, _, Message} <- Messages ],
+      taken := Taken ++
+      [ {Id, Message} || {deliver, _, _, Messages} <- Actions, {_, _, Id, _, Message} <- Messages ],
       confirmed := lists:append([ Ids || {settled, _, Ids} <- Actions ]) ++ Confirmed,
-      rejected := lists:append([ element(tuple_size(Action), Action) || Action <- Actions, element(1, Action) =:= rejected ]) ++ Rejected
+      rejected := lists:append([ element(tuple_size(Action), Action)
+                                 || Action <- Actions, element(1, Action) =:= rejected ]) ++
+      Rejected
      }.

@@ -4,8 +4,24 @@
 %% running, and omits queues whose process doesn't respond.
 -module(mqctl_queues).
 
--export([list/1, report/2, report/3, all/0, all/1, shared/0, shared/1, streams/0, type/1, names/1, title/1, members/1, current/1, declared_size/1, counts/1]).
--export([dependents/1, is_impaired/2, has_opened_files/1, roles/1, settings/1, with_room_for_all/1]).
+-export([list/1,
+         report/2, report/3,
+         all/0, all/1,
+         shared/0, shared/1,
+         streams/0,
+         type/1,
+         names/1,
+         title/1,
+         members/1,
+         current/1,
+         declared_size/1,
+         counts/1]).
+-export([dependents/1,
+         is_impaired/2,
+         has_opened_files/1,
+         roles/1,
+         settings/1,
+         with_room_for_all/1]).
 
 -type queue() :: tuple().
 
@@ -15,7 +31,9 @@ list(#{<<"withCounts">> := WithCounts}) ->
     All = all(),
     Shared = shared(All),
     Vhosts = lists:usort([ hd(names(Queue)) || Queue <- All -- Shared ]),
-    maps:merge(report(all, WithCounts, Shared), #{vhostsWithExclusiveQueues => Vhosts, version => list_to_binary(rabbit_misc:version())}).
+    maps:merge(
+      report(all, WithCounts, Shared),
+      #{vhostsWithExclusiveQueues => Vhosts, version => list_to_binary(rabbit_misc:version())}).
 
 
 %% Makes a fixed number of calls to each broker. Only the counts cost a call per queue.
@@ -41,10 +59,14 @@ report(Selection, WithCounts, Queues) ->
     #{
       brokers => Brokers,
       running => lists:sort(maps:keys(Processes)),
-      silent => [ Broker || {Broker, Reply} <- Replies, Reply =/= {ok, false}, not is_map_key(Broker, Processes) ],
+      silent => [ Broker
+                  || {Broker, Reply} <- Replies,
+                     Reply =/= {ok, false},
+                     not is_map_key(Broker, Processes) ],
       raftStopped => [ Broker || {Broker, #{has_raft := false}} <- maps:to_list(Processes) ],
       stoppedVhosts => [ #{vhost => mqctl_text:from_bytes(Vhost), broker => Broker}
-                         || {Broker, #{vhosts := Running}} <- maps:to_list(Processes), Vhost <- Vhosts -- Running ],
+                         || {Broker, #{vhosts := Running}} <- maps:to_list(Processes),
+                            Vhost <- Vhosts -- Running ],
       queues => [ describe(Queue, Members, WithCounts) || {Queue, Members} <- Selected ]
      }.
 
@@ -54,18 +76,29 @@ report(Selection, WithCounts, Queues) ->
 -spec dependents([queue()]) -> [map()].
 dependents(Queues) ->
     Types = lists:map(fun amqqueue:get_type/1, Queues),
-    Classic = mqctl_columns:filter(Queues, lists:zip(Types, mqctl_versions:mirrors(Queues)), {rabbit_classic_queue, []}, []),
+    Classic = mqctl_columns:filter(Queues,
+                                   lists:zip(Types, mqctl_versions:mirrors(Queues)),
+                                   {rabbit_classic_queue, []},
+                                   []),
     Hosts = lists:map(fun amqqueue:qnode/1, Classic),
-    ByHost = [ {{Broker, true}, mqctl_columns:filter(Classic, Hosts, Broker, [])} || Broker <- lists:usort(Hosts) ],
+    ByHost = [ {{Broker, true}, mqctl_columns:filter(Classic, Hosts, Broker, [])}
+               || Broker <- lists:usort(Hosts) ],
 
     Small = [ {{Broker, false}, Queue}
-              || Queue <- mqctl_columns:filter(Queues, Types, '$1', [{'=/=', '$1', rabbit_classic_queue}]),
+              || Queue <- mqctl_columns:filter(
+                            Queues, Types, '$1', [{'=/=', '$1', rabbit_classic_queue}]),
                  Brokers <- [mqctl_versions:member_brokers(Queue)],
                  length(Brokers) < 3,
                  Broker <- Brokers ],
     ByMember = sofs:to_external(sofs:relation_to_family(sofs:relation(Small))),
 
-    [ #{broker => Broker, isClassic => IsClassic, count => length(Group), names => [ names(Queue) || Queue <- lists:sublist(Group, 3) ]}
+    [ #{
+        broker => Broker,
+        isClassic => IsClassic,
+        count => length(Group),
+        names => [ names(Queue)
+                   || Queue <- lists:sublist(Group, 3) ]
+       }
       || {{Broker, IsClassic}, Group} <- lists:keysort(1, ByHost ++ ByMember) ].
 
 
@@ -82,24 +115,30 @@ roles(Queue) ->
 candidates(all, Queues, _Processes) ->
     Queues;
 candidates(impaired, Queues, Processes) ->
-    Alive = lists:foldl(fun maps:merge/2, #{}, [ Pids || #{alive := Pids} <- maps:values(Processes) ]),
+    Alive =
+        lists:foldl(fun maps:merge/2, #{}, [ Pids || #{alive := Pids} <- maps:values(Processes) ]),
     AreAlive = mqctl_columns:lookup(lists:map(fun amqqueue:get_pid/1, Queues), Alive, false),
     Rows = lists:zip(lists:map(fun amqqueue:get_type/1, Queues), AreAlive),
-    mqctl_columns:filter(Queues, Rows, '$1', [{'=/=', '$1', {const, {rabbit_classic_queue, true}}}]).
+    mqctl_columns:filter(Queues,
+                         Rows,
+                         '$1',
+                         [{'=/=', '$1', {const, {rabbit_classic_queue, true}}}]).
 
 
 %% Skips brokers that don't respond.
 processes_of(Brokers, Pids, Vhosts) ->
-    maps:from_list([ {Broker, Found}
-                     || Broker <- Brokers,
-                        Found <- [mqctl_errors:or_null(fun() -> processes_on(Broker, Pids, Vhosts) end)],
-                        Found =/= null ]).
+    maps:from_list(
+      [ {Broker, Found}
+        || Broker <- Brokers,
+           Found <- [mqctl_errors:or_null(fun() -> processes_on(Broker, Pids, Vhosts) end)],
+           Found =/= null ]).
 
 
 processes_on(Broker, Pids, Vhosts) ->
     Registered = set(ask(Broker, erlang, registered, [])),
     RaftStates = [ {element(1, Row), tl(tuple_to_list(Row))}
-                   || Row <- ask(Broker, ets, tab2list, [ra_state]), is_map_key(element(1, Row), Registered) ],
+                   || Row <- ask(Broker, ets, tab2list, [ra_state]),
+                      is_map_key(element(1, Row), Registered) ],
     Local = mqctl_columns:match(Pids, {'$1', [{'=:=', {node, '$1'}, {const, Broker}}], ['$1']}),
     #{
       raft => maps:from_list(RaftStates),
@@ -128,14 +167,17 @@ member_states(classic, Queue, Processes) ->
     end;
 member_states(Type, Queue, Processes) ->
     Brokers = lists:usort(mqctl_versions:member_brokers(Queue)),
-    {declared_size(Queue), [ {Broker, role(Type, Queue, maps:get(Broker, Processes, #{}))} || Broker <- Brokers ]}.
+    {declared_size(Queue),
+     [ {Broker, role(Type, Queue, maps:get(Broker, Processes, #{}))} || Broker <- Brokers ]}.
 
 
 role(quorum, Queue, Processes) ->
     {Server, _} = amqqueue:get_pid(Queue),
     case Processes of
         #{raft := #{Server := [leader | _]}} -> leader;
-        #{raft := #{Server := [_, Membership]}} when Membership =:= promotable; Membership =:= non_voter -> joining;
+        #{
+          raft := #{Server := [_, Membership]}
+         } when Membership =:= promotable; Membership =:= non_voter -> joining;
         #{raft := #{Server := _}} -> follower;
         _ -> down
     end;
@@ -165,7 +207,8 @@ has_opened_files(Writer) ->
 
 
 %% Whether a queue is missing its leader or a member, given the cluster size.
--spec is_impaired({pos_integer(), [{node(), leader | follower | joining | down}]}, pos_integer()) -> boolean().
+-spec is_impaired({pos_integer(), [{node(), leader | follower | joining | down}]}, pos_integer()) ->
+          boolean().
 is_impaired({Size, Roles}, Brokers) ->
     not lists:keymember(leader, 2, Roles) orelse lists:keymember(down, 2, Roles) orelse
     lists:keymember(joining, 2, Roles) orelse length(Roles) < min(Size, Brokers).
@@ -211,19 +254,25 @@ all(Listed) ->
     end.
 
 
-%% Runs work that reads all queues and keeps few of them, in a heap that is large enough from the start. Each garbage
-%% collection would move the queues to a new heap, and RabbitMQ has the VM keep up to 30 old ones around. Growing step by
-%% step therefore costs the broker several times the final size.
+%% Runs work that reads all queues and keeps few of them, in a heap that is large enough from the
+%% start. Each garbage collection would move the queues to a new heap, and RabbitMQ has the VM keep
+%% up to 30 old ones around. Growing step by step therefore costs the broker several times the final
+%% size.
 -spec with_room_for_all(fun(() -> Result)) -> Result.
 with_room_for_all(Work) ->
     %% This is only an estimate, so it doesn't matter if a version has neither table.
-    Count = lists:max([0 | [ Size || Table <- [rabbit_khepri_queue, rabbit_queue], Size <- [ets:info(Table, size)], is_integer(Size) ]]),
+    Count = lists:max([0 | [ Size
+                             || Table <- [rabbit_khepri_queue, rabbit_queue],
+                                Size <- [ets:info(Table, size)],
+                                is_integer(Size) ]]),
 
     %% A record takes about 65 words. The rest is for the lists that are derived from it.
     Words = 300 * Count,
 
-    %% Unused room counts against the call's memory limit, which is half of the cap. Reserve at most half of that limit.
-    [{_, Usual}, {_, UsualForBinaries}, {_, #{size := Cap}}] = process_info(self(), [min_heap_size, min_bin_vheap_size, max_heap_size]),
+    %% Unused room counts against the call's memory limit, which is half of the cap. Reserve at most
+    %% half of that limit.
+    [{_, Usual}, {_, UsualForBinaries}, {_, #{size := Cap}}] =
+        process_info(self(), [min_heap_size, min_bin_vheap_size, max_heap_size]),
     case Words > Usual andalso Words < Cap div 4 of
         true ->
             resize_heap(Words, Words),
@@ -252,8 +301,10 @@ shared() ->
 
 -spec shared([queue()]) -> [queue()].
 shared(Queues) ->
-    Rows = lists:zip(lists:map(fun amqqueue:get_type/1, Queues), lists:map(fun amqqueue:get_exclusive_owner/1, Queues)),
-    Types = #{rabbit_classic_queue => true, rabbit_quorum_queue => true, rabbit_stream_queue => true},
+    Rows = lists:zip(lists:map(fun amqqueue:get_type/1, Queues),
+                     lists:map(fun amqqueue:get_exclusive_owner/1, Queues)),
+    Types =
+        #{rabbit_classic_queue => true, rabbit_quorum_queue => true, rabbit_stream_queue => true},
     mqctl_columns:filter(Queues, Rows, {'$1', none}, [{is_map_key, '$1', {const, Types}}]).
 
 
@@ -301,12 +352,15 @@ current(Queue) ->
     end.
 
 
-%% The number of members that a queue was declared with. By default a stream has one on each broker, but three are enough.
+%% The number of members that a queue was declared with. By default a stream has one on each broker,
+%% but three are enough.
 -spec declared_size(queue()) -> pos_integer().
 declared_size(Queue) ->
     {Argument, Default} =
         case amqqueue:get_type(Queue) of
-            rabbit_quorum_queue -> {<<"x-quorum-initial-group-size">>, application:get_env(rabbit, quorum_cluster_size, 3)};
+            rabbit_quorum_queue ->
+                {<<"x-quorum-initial-group-size">>,
+                 application:get_env(rabbit, quorum_cluster_size, 3)};
             rabbit_stream_queue -> {<<"x-initial-cluster-size">>, 3}
         end,
     case lists:keyfind(Argument, 1, amqqueue:get_arguments(Queue)) of
@@ -320,7 +374,8 @@ declared_size(Queue) ->
 -spec counts(queue()) -> #{ready := integer(), unacked := integer(), consumers := integer()} | null.
 counts(Queue) ->
     case mqctl_errors:tolerate(fun() -> counts(type(Queue), Queue) end) of
-        {Ready, Unacked, Consumers} when is_integer(Ready), is_integer(Unacked), is_integer(Consumers) ->
+        {Ready, Unacked, Consumers}
+          when is_integer(Ready), is_integer(Unacked), is_integer(Consumers) ->
             #{ready => Ready, unacked => Unacked, consumers => Consumers};
         _ ->
             null
@@ -342,10 +397,12 @@ counts(stream, Queue) ->
 
 unacknowledged(Queue) ->
     {_, Broker} = Server = amqqueue:get_pid(Queue),
-    case mqctl_errors:tolerate(fun() -> ra:leader_query(Server, fun rabbit_fifo:query_messages_checked_out/1) end) of
+    case mqctl_errors:tolerate(
+           fun() -> ra:leader_query(Server, fun rabbit_fifo:query_messages_checked_out/1) end) of
         {ok, {_, Count}, _} -> Count;
         _ ->
-            [{_, _, Recent, _, _}] = ask(Broker, ets, lookup, [queue_coarse_metrics, amqqueue:get_name(Queue)]),
+            [{_, _, Recent, _, _}] =
+                ask(Broker, ets, lookup, [queue_coarse_metrics, amqqueue:get_name(Queue)]),
             Recent
     end.
 
@@ -354,18 +411,24 @@ unacknowledged(Queue) ->
 %% otherwise the argument does.
 -spec settings(queue()) -> map().
 settings(Queue) ->
-    Policy = [ Pair || Pairs <- [rabbit_policy:effective_definition(Queue)], Pairs =/= undefined, Pair <- rabbit_data_coercion:to_proplist(Pairs) ],
-    Arguments = [ {Key, Value} || {<<"x-", Key/binary>>, _Type, Value} <- arguments(Queue), Key =/= <<"queue-type">> ],
+    Policy = [ Pair
+               || Pairs <- [rabbit_policy:effective_definition(Queue)],
+                  Pairs =/= undefined,
+                  Pair <- rabbit_data_coercion:to_proplist(Pairs) ],
+    Arguments = [ {Key, Value}
+                  || {<<"x-", Key/binary>>, _Type, Value} <- arguments(Queue),
+                     Key =/= <<"queue-type">> ],
 
-    Add = fun({Key, Value}, Settings) when is_integer(Value) ->
-                  Settings#{mqctl_text:from_bytes(Key) => min(Value, maps:get(Key, Settings, Value))};
-             ({Key, Value}, Settings) when is_binary(Value) ->
-                  Settings#{mqctl_text:from_bytes(Key) => mqctl_text:from_bytes(Value)};
-             ({Key, Value}, Settings) when is_boolean(Value) ->
-                  Settings#{mqctl_text:from_bytes(Key) => Value};
-             (_Other, Settings) ->
-                  Settings
-          end,
+    Add =
+        fun({Key, Value}, Settings) when is_integer(Value) ->
+                Settings#{mqctl_text:from_bytes(Key) => min(Value, maps:get(Key, Settings, Value))};
+           ({Key, Value}, Settings) when is_binary(Value) ->
+                Settings#{mqctl_text:from_bytes(Key) => mqctl_text:from_bytes(Value)};
+           ({Key, Value}, Settings) when is_boolean(Value) ->
+                Settings#{mqctl_text:from_bytes(Key) => Value};
+           (_Other, Settings) ->
+                Settings
+        end,
     lists:foldl(Add, #{}, Policy ++ Arguments).
 
 
@@ -386,5 +449,6 @@ arguments(Queue) ->
                     <<"x-dead-letter-exchange">>,
                     <<"x-dead-letter-routing-key">>,
                     <<"x-dead-letter-strategy">>],
-            lists:sublist(Many, 50) ++ [ Argument || Key <- Keys, {_, _, _} = Argument <- [lists:keyfind(Key, 1, Many)] ]
+            lists:sublist(Many, 50) ++
+            [ Argument || Key <- Keys, {_, _, _} = Argument <- [lists:keyfind(Key, 1, Many)] ]
     end.

@@ -1,5 +1,5 @@
-%% Removes members from a Raft cluster, even if they were its majority. Khepri, the stream coordinator
-%% and each quorum queue are such clusters.
+%% Removes members from a Raft cluster, even if they were its majority. Khepri, the stream
+%% coordinator and each quorum queue are such clusters.
 -module(mqctl_raft).
 
 -export([shrink/2]).
@@ -14,7 +14,8 @@ shrink(Name, Brokers) ->
 
     case Members -- Survivors of
         [] -> ok;
-        Lost when 2 * length(Lost) < length(Members) -> lists:foreach(fun(Server) -> remove(Best, Server) end, Lost);
+        Lost when 2 * length(Lost) < length(Members) ->
+            lists:foreach(fun(Server) -> remove(Best, Server) end, Lost);
         Lost -> force(Best, Members -- Lost)
     end.
 
@@ -23,11 +24,13 @@ shrink(Name, Brokers) ->
 %% if it was asked first.
 describe(Server) ->
     Caller = self(),
-    Report = fun(Role, #{log := Log, cluster := Cluster} = State) ->
-                     {Index, Term} = ra_log:last_index_term(Log),
-                     Caller ! {mqctl_member, {{Term, Role =:= leader, Index}, Server, maps:keys(Cluster)}},
-                     State
-             end,
+    Report =
+        fun(Role, #{log := Log, cluster := Cluster} = State) ->
+                {Index, Term} = ra_log:last_index_term(Log),
+                Caller !
+                    {mqctl_member, {{Term, Role =:= leader, Index}, Server, maps:keys(Cluster)}},
+                State
+        end,
     within(Server, Report),
     receive
         {mqctl_member, {_, Server, _} = Description} -> Description
@@ -60,7 +63,8 @@ force(Best, Survivors) ->
 %% lost members, so only this one can win the election, and they then copy its log.
 %% Source: the Raft paper, section 6; seen with RabbitMQ 3.10, 4.0 and 4.3.
 append_membership({Name, _} = Server, Survivors, Role, State) ->
-    #{log := Log, current_term := Term, cluster := Old, cluster_index_term := {OldIndex, OldTerm}} = State,
+    #{log := Log, current_term := Term, cluster := Old, cluster_index_term := {OldIndex, OldTerm}} =
+        State,
     New = maps:with(Survivors, Old),
     Index = ra_log:next_index(Log),
 
@@ -76,8 +80,8 @@ append_membership({Name, _} = Server, Survivors, Role, State) ->
      }.
 
 
-%% Runs the fun in the member's process, which keeps its state if the fun fails. The reply would be a
-%% copy of the whole queue, so it goes to a process that has already exited.
+%% Runs the fun in the member's process, which keeps its state if the fun fails. The reply would be
+%% a copy of the whole queue, so it goes to a process that has already exited.
 within({_, Broker} = Server, Change) ->
     Caller = self(),
     Request = monitor(process, Server),
@@ -91,7 +95,8 @@ within({_, Broker} = Server, Change) ->
 
     receive
         Request -> demonitor(Request, [flush]);
-        {'DOWN', Request, _, _, _} -> mqctl_errors:fail("a Raft member on `~s` is not running", [Broker])
+        {'DOWN', Request, _, _, _} ->
+            mqctl_errors:fail("a Raft member on `~s` is not running", [Broker])
     after
         20000 ->
             mqctl_errors:fail("a Raft member on `~s` did not respond", [Broker])

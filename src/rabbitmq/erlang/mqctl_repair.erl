@@ -23,17 +23,22 @@ subject(_Repair, _ThisBroker) -> node().
 repair(start_vhosts, Wanted, _Job) ->
     repair_vhosts(Wanted, fun(Vhost) -> start_vhost(Vhost) end);
 repair(empty_vhosts, Wanted, _Job) ->
-    repair_vhosts(Wanted, fun(Vhost) -> rabbit_vhost_sup_sup:is_vhost_alive(Vhost) orelse empty_vhost(Vhost) end);
+    repair_vhosts(
+      Wanted,
+      fun(Vhost) -> rabbit_vhost_sup_sup:is_vhost_alive(Vhost) orelse empty_vhost(Vhost) end);
 repair(repair_stores, Wanted, _Job) ->
     repair_vhosts(Wanted, fun(Vhost) -> repair_store(Vhost) end);
 repair(end_maintenance, _Wanted, _Job) ->
     attempt(node(), fun() -> ok = rabbit_maintenance:revive() end);
 repair(open_listeners, _Wanted, _Job) ->
     %% A suspended listener can be resumed, but a stopped one only comes back with a restart.
-    [ mqctl_errors:tolerate(fun() -> ranch:resume_listener(Listener) end) || {Listener, _} <- ranch_server:get_listener_sups() ],
+    [ mqctl_errors:tolerate(fun() -> ranch:resume_listener(Listener) end)
+      || {Listener, _} <- ranch_server:get_listener_sups() ],
     attempt(node(), fun() -> mqctl_health:closed_ports() =:= [] orelse restart_broker() end);
 repair(start_khepri, _Wanted, _Job) ->
-    attempt(node(), fun() -> mqctl_health:raft_role(rabbitmq_metadata) =/= down orelse restart_broker() end);
+    attempt(
+      node(),
+      fun() -> mqctl_health:raft_role(rabbitmq_metadata) =/= down orelse restart_broker() end);
 repair(reload_mnesia, _Wanted, _Job) ->
     attempt(node(), fun() -> mqctl_health:unknown_queues() =:= 0 orelse restart_broker() end);
 repair(start_coordinator, _Wanted, _Job) ->
@@ -41,9 +46,16 @@ repair(start_coordinator, _Wanted, _Job) ->
 repair(restart_broker, _Wanted, _Job) ->
     attempt(node(), fun() -> is_pid(whereis(ra_log_wal)) orelse restart_broker() end);
 repair(Repair, Wanted, #{broker := Broker} = Job) ->
-    Repair =:= delete andalso lists:member(Broker, nodes()) andalso mqctl_errors:fail("the broker is running again"),
-    lists:append([ attempt(Name, fun() -> is_added(Repair, Queue, Broker) orelse repair_queue(Repair, mqctl_queues:type(Queue), Queue, Job) end)
-                   || Queue <- mqctl_queues:shared(), [_, Name] = Names <- [mqctl_queues:names(Queue)], is_map_key(Names, Wanted) ]).
+    Repair =:= delete andalso lists:member(Broker, nodes()) andalso
+    mqctl_errors:fail("the broker is running again"),
+    lists:append([ attempt(Name,
+                           fun() ->
+                                   is_added(Repair, Queue, Broker) orelse
+                                   repair_queue(Repair, mqctl_queues:type(Queue), Queue, Job)
+                           end)
+                   || Queue <- mqctl_queues:shared(),
+                      [_, Name] = Names <- [mqctl_queues:names(Queue)],
+                      is_map_key(Names, Wanted) ]).
 
 
 %% While a stream's new member is catching up, RabbitMQ rejects a repeated request to add it.
@@ -54,7 +66,9 @@ is_added(Repair, Queue, Broker) ->
 
 repair_vhosts(Wanted, Repair) ->
     lists:append([ attempt(Name, fun() -> Repair(Vhost) end)
-                   || Vhost <- rabbit_vhost:list_names(), Name <- [mqctl_text:from_bytes(Vhost)], is_map_key(Name, Wanted) ]).
+                   || Vhost <- rabbit_vhost:list_names(),
+                      Name <- [mqctl_text:from_bytes(Vhost)],
+                      is_map_key(Name, Wanted) ]).
 
 
 attempt(Name, Repair) ->
@@ -93,21 +107,27 @@ repair_queue(repair_streams, stream, Queue, Job) ->
     repair_stream(Queue, Job);
 repair_queue(start, stream, Queue, _Job) ->
     %% Stream members are started by the coordinator.
-    [ mqctl_errors:tolerate(fun() -> ra:restart_server(coordination, {rabbit_stream_coordinator, Broker}) end) || Broker <- [node() | nodes()] ],
+    [ mqctl_errors:tolerate(
+        fun() -> ra:restart_server(coordination, {rabbit_stream_coordinator, Broker}) end)
+      || Broker <- [node() | nodes()] ],
     is_pid(whereis(rabbit_stream_coordinator)) andalso mqctl_streams:announce(Queue);
 repair_queue(empty, classic, Queue, _Job) ->
     is_alive(Queue) orelse empty_classic_queue(Queue);
 repair_queue(empty, quorum, Queue, Job) ->
-    mqctl_queues:members(Queue) =:= [node()] orelse mqctl_errors:fail("the queue has other members"),
+    mqctl_queues:members(Queue) =:= [node()] orelse
+    mqctl_errors:fail("the queue has other members"),
 
     %% A freshly started member doesn't crash until it reaches the damage.
     eventually(fun() -> not runs_here(quorum, Queue) orelse has_leader(quorum, Queue) end, Job),
     runs_here(quorum, Queue) orelse empty_quorum_queue(Queue, Job);
 repair_queue(empty, stream, Queue, Job) ->
-    mqctl_queues:members(Queue) =:= [node()] orelse mqctl_errors:fail("the stream has other members"),
-    mqctl_health:raft_role(rabbit_stream_coordinator) =:= leader orelse mqctl_errors:fail("the stream coordinator is not running"),
+    mqctl_queues:members(Queue) =:= [node()] orelse
+    mqctl_errors:fail("the stream has other members"),
+    mqctl_health:raft_role(rabbit_stream_coordinator) =:= leader orelse
+    mqctl_errors:fail("the stream coordinator is not running"),
     eventually(fun() -> is_alive(Queue) end, Job) orelse
-    mqctl_streams:while_stopped(Queue, fun() -> mqctl_files:set_aside(mqctl_files:stream_dir(Queue)) end);
+    mqctl_streams:while_stopped(Queue,
+                                fun() -> mqctl_files:set_aside(mqctl_files:stream_dir(Queue)) end);
 repair_queue(elect, quorum, Queue, Job) ->
     ra:trigger_election(server(Queue, Job));
 repair_queue(elect, stream, Queue, Job) ->
@@ -115,14 +135,18 @@ repair_queue(elect, stream, Queue, Job) ->
     is_alive(Queue) orelse rabbit_stream_coordinator:restart_stream(Queue);
 repair_queue(replace, Type, Queue, Job) ->
     %% Only stream members start in the background.
-    Runs = runs_here(Type, Queue) orelse (Type =:= stream andalso eventually(fun() -> runs_here(Type, Queue) end, Job)),
+    Runs = runs_here(Type, Queue) orelse
+        (Type =:= stream andalso eventually(fun() -> runs_here(Type, Queue) end, Job)),
     [ repair_queue(Step, Type, Queue, Job) || not Runs, Step <- [delete, add] ];
 repair_queue(delete, Type, Queue, #{broker := Broker} = Job) ->
     require_leader(Type, Queue, Job),
     {resource, Vhost, queue, Name} = amqqueue:get_name(Queue),
     case Type of
-        quorum -> mqctl_errors:retry(fun() -> rabbit_quorum_queue:delete_member(Vhost, Name, Broker) end, 20);
-        stream -> mqctl_errors:retry(fun() -> mqctl_versions:delete_stream_member(Queue, Broker) end, 20)
+        quorum ->
+            mqctl_errors:retry(fun() -> rabbit_quorum_queue:delete_member(Vhost, Name, Broker) end,
+                               20);
+        stream ->
+            mqctl_errors:retry(fun() -> mqctl_versions:delete_stream_member(Queue, Broker) end, 20)
     end;
 repair_queue(add, quorum, Queue, #{broker := Broker} = Job) ->
     require_leader(quorum, Queue, Job),
@@ -137,15 +161,16 @@ repair_queue(add, stream, Queue, #{broker := Broker} = Job) ->
     %% The coordinator accepts a new member immediately, but the stream record doesn't list it until
     %% after the election. In the meantime, `require_copies` would count the old members and let the
     %% next one be added too early.
-    HasMember = fun() ->
-                        case lists:member(Broker, mqctl_queues:members(Queue)) andalso is_alive(Queue) of
-                            true ->
-                                ok;
-                            false ->
-                                rabbit_stream_queue:add_replica(Vhost, Name, Broker),
-                                mqctl_errors:fail("the new member did not join the stream")
-                        end
-                end,
+    HasMember =
+        fun() ->
+                case lists:member(Broker, mqctl_queues:members(Queue)) andalso is_alive(Queue) of
+                    true ->
+                        ok;
+                    false ->
+                        rabbit_stream_queue:add_replica(Vhost, Name, Broker),
+                        mqctl_errors:fail("the new member did not join the stream")
+                end
+        end,
     mqctl_errors:retry(HasMember, 120).
 
 
@@ -177,7 +202,8 @@ repair_stream(Stream, Job) ->
             ok;
         [_] ->
             Segments = lists:usort(lists:map(fun filename:rootname/1, Files)),
-            mqctl_streams:while_stopped(Stream, fun() -> [ mqctl_stream_files:repair(Segment) || Segment <- Segments ] end);
+            mqctl_streams:while_stopped(
+              Stream, fun() -> [ mqctl_stream_files:repair(Segment) || Segment <- Segments ] end);
         _ ->
             [ mqctl_files:keep_copy(File) || File <- Files ],
             [ repair_queue(Step, stream, Stream, Job) || Step <- [delete, add] ]
@@ -186,13 +212,15 @@ repair_stream(Stream, Job) ->
 
 %% After a crash, the store rescans its files, and the queues drop any messages that it didn't find.
 repair_store(Vhost) ->
-    [ mqctl_files:make_accessible(File) || {File, forbidden} <- mqctl_files:damaged_in_store(Vhost) ],
+    [ mqctl_files:make_accessible(File)
+      || {File, forbidden} <- mqctl_files:damaged_in_store(Vhost) ],
     Files = [ File || {File, damaged} <- mqctl_files:damaged_in_store(Vhost) ],
     [ mqctl_files:keep_copy(File) || File <- Files, filelib:is_file(File) ],
 
     Store = fun() -> rabbit_vhost_msg_store:vhost_store_pid(Vhost, msg_store_persistent) end,
     Old = Store(),
-    HasRestarted = fun() -> start_vhost(Vhost), is_pid(Store()) andalso Store() =/= Old andalso ok end,
+    HasRestarted =
+        fun() -> start_vhost(Vhost), is_pid(Store()) andalso Store() =/= Old andalso ok end,
     Files =/= [] andalso exit(Old, kill) andalso mqctl_errors:retry(HasRestarted, 1200).
 
 
@@ -206,14 +234,17 @@ start_classic_queue(Queue) ->
 
 %% RabbitMQ updates the members in the queue record even if there is no majority to agree.
 require_leader(Type, Queue, Job) ->
-    eventually(fun() -> has_leader(Type, Queue) end, Job) orelse mqctl_errors:fail("the queue has no leader with a majority").
+    eventually(fun() -> has_leader(Type, Queue) end, Job) orelse
+    mqctl_errors:fail("the queue has no leader with a majority").
 
 
-has_leader(quorum, Queue) -> element(1, ra:consistent_query(leader(Queue), {erlang, is_tuple, []}, 1000)) =:= ok;
+has_leader(quorum, Queue) ->
+    element(1, ra:consistent_query(leader(Queue), {erlang, is_tuple, []}, 1000)) =:= ok;
 has_leader(stream, Queue) -> is_alive(Queue).
 
 
-%% A stream elects a leader after each change, and a majority of empty members would empty it (seen on 4.3.6).
+%% A stream elects a leader after each change, and a majority of empty members would empty it (seen
+%% on 4.3.6).
 require_copies(Stream) ->
     Goal = lists:max(offsets(Stream)),
     HaveCopies = fun() ->
@@ -226,11 +257,15 @@ require_copies(Stream) ->
 
 
 offsets(Stream) ->
-    [ Offset || {Offset, _Time} <- maps:values(osiris_writer:query_replication_state(leader(Stream))) ].
+    [ Offset
+      || {Offset, _Time} <- maps:values(osiris_writer:query_replication_state(leader(Stream))) ].
 
 
 restart_broker() ->
-    Local = [ Queue || Queue <- mqctl_queues:all(), mqctl_queues:type(Queue) =/= other, amqqueue:qnode(Queue) =:= node() ],
+    Local = [ Queue
+              || Queue <- mqctl_queues:all(),
+                 mqctl_queues:type(Queue) =/= other,
+                 amqqueue:qnode(Queue) =:= node() ],
     Classic = [ Queue || Queue <- Local, mqctl_queues:type(Queue) =:= classic ],
 
     %% RabbitMQ 3.10 won't boot if a queue's files are damaged.
@@ -242,13 +277,16 @@ restart_broker() ->
     [ mqctl_errors:tolerate(fun() -> mqctl_versions:transfer_stream(Stream, Successor) end)
       || Stream <- Local,
          mqctl_queues:type(Stream) =:= stream,
-         [Successor | _] <- [[ Broker || Broker <- mqctl_versions:member_brokers(Stream), lists:member(Broker, nodes()) ]] ],
+         [Successor | _] <- [[ Broker
+                               || Broker <- mqctl_versions:member_brokers(Stream),
+                                  lists:member(Broker, nodes()) ]] ],
     ok = rabbit:stop(),
     ok = rabbit:start().
 
 
 is_stored(Queue) ->
-    [{_, All}, {_, Persistent}] = rabbit_amqqueue:info(mqctl_queues:current(Queue), [messages, messages_persistent]),
+    [{_, All}, {_, Persistent}] =
+        rabbit_amqqueue:info(mqctl_queues:current(Queue), [messages, messages_persistent]),
     All =:= Persistent.
 
 
@@ -275,4 +313,6 @@ leader(Queue) ->
 
 
 eventually(Condition, #{deadline := Deadline} = Job) ->
-    Condition() orelse (erlang:monotonic_time(second) < Deadline andalso timer:sleep(250) =:= ok andalso eventually(Condition, Job)).
+    Condition() orelse
+    (erlang:monotonic_time(second) < Deadline andalso
+     timer:sleep(250) =:= ok andalso eventually(Condition, Job)).

@@ -66,7 +66,8 @@ with_pod_names(Result, Pod) ->
         _ ->
             Hosts = lists:zip(nodes(), erpc:multicall(nodes(), inet, gethostname, [], 3000)),
             Pods = [{node(), Pod} | [ {Peer, Name} || {Peer, {ok, {ok, Name}}} <- Hosts ]],
-            rename(Result, maps:from_list([ {Broker, with_pod(Broker, Name)} || {Broker, Name} <- Pods ]))
+            rename(Result,
+                   maps:from_list([ {Broker, with_pod(Broker, Name)} || {Broker, Name} <- Pods ]))
     end.
 
 
@@ -74,14 +75,20 @@ with_pod(Broker, Pod) ->
     iolist_to_binary(string:replace(atom_to_list(Broker), "@", ["@", Pod, "."])).
 
 
-rename(Map, Names) when is_map(Map) -> maps:map(fun(Key, Value) -> rename_field(Key, Value, Names) end, Map);
+rename(Map, Names) when is_map(Map) ->
+    maps:map(fun(Key, Value) -> rename_field(Key, Value, Names) end, Map);
 rename(List, Names) when is_list(List) -> [ rename(Element, Names) || Element <- List ];
 rename(Term, Names) -> maps:get(Term, Names, Term).
 
 
 %% An alarm is a printed term that ends with the broker name.
 rename_field(alarms, [_ | _] = Alarms, Names) ->
-    Replace = fun(Broker, Name, Alarm) -> re:replace(Alarm, ["\\Q", atom_to_list(Broker), "\\E(?='?})"], Name, [{return, binary}]) end,
+    Replace = fun(Broker, Name, Alarm) ->
+                      re:replace(Alarm,
+                                 ["\\Q", atom_to_list(Broker), "\\E(?='?})"],
+                                 Name,
+                                 [{return, binary}])
+              end,
     [ maps:fold(Replace, Alarm, Names) || Alarm <- Alarms ];
 rename_field(_Key, Value, Names) ->
     rename(Value, Names).

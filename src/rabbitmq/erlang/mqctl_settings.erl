@@ -19,7 +19,9 @@ differing(Conf, Advanced) ->
     %% advanced.config replaces an application's top-level keys entirely.
     Wanted =
         [ {io_lib:format("~w.~w", Path), Path, Value} || {Path, Value} <- FromAdvanced ] ++
-        [ Setting || {_, Path, _} = Setting <- translate(Conf), not lists:keymember(top(Path), 1, FromAdvanced) ],
+        [ Setting
+          || {_, Path, _} = Setting <- translate(Conf),
+             not lists:keymember(top(Path), 1, FromAdvanced) ],
 
     Rewritten = rewritten(),
     [ #{key => iolist_to_binary(Key), found => describe(Found)}
@@ -40,7 +42,8 @@ parse_advanced(Text) ->
     try
         {ok, Tokens, _} = erl_scan:string(unicode:characters_to_list(Text)),
         {ok, Applications} = erl_parse:parse_term(Tokens),
-        [ {[Application, Key], Value} || {Application, Entries} <- Applications, {Key, Value} <- Entries ]
+        [ {[Application, Key], Value}
+          || {Application, Entries} <- Applications, {Key, Value} <- Entries ]
     catch
         _:_ -> []
     end.
@@ -59,7 +62,8 @@ lookup(_Path, _Value) ->
 
 
 %% Strings and lists may contain secrets.
-describe({ok, Value}) when is_number(Value); is_atom(Value) -> iolist_to_binary(io_lib:format("~w", [Value]));
+describe({ok, Value}) when is_number(Value); is_atom(Value) ->
+    iolist_to_binary(io_lib:format("~w", [Value]));
 describe(_Other) -> null.
 
 
@@ -112,7 +116,8 @@ schema_files() ->
          lists:suffix(".schema", File) ].
 
 
-%% Returns the current name, the value, the name as it was written, and the path of each line that has a mapping.
+%% Returns the current name, the value, the name as it was written, and the path of each line that
+%% has a mapping.
 mapped_lines(Lines, Aliases, Mappings) ->
     [ {Name, Value, Written, Path}
       || {Written, Value} <- Lines,
@@ -122,4 +127,5 @@ mapped_lines(Lines, Aliases, Mappings) ->
 
 paths(Name, Mappings) ->
     [ [ list_to_atom(Word) || Word <- string:tokens(cuttlefish_mapping:mapping(Mapping), ".") ]
-      || Mapping <- Mappings, cuttlefish_variable:is_fuzzy_match(Name, cuttlefish_mapping:variable(Mapping)) ].
+      || Mapping <- Mappings,
+         cuttlefish_variable:is_fuzzy_match(Name, cuttlefish_mapping:variable(Mapping)) ].

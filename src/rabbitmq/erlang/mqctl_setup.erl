@@ -6,13 +6,18 @@
 
 -spec listeners() -> map().
 listeners() ->
-    %% RabbitMQ's table has the protocols, but can lose rows in a partition. So the ports come from Ranch.
-    Protocols = [ {Port, Protocol} || {listener, _, Protocol, _, _, Port, _} <- rabbit_networking:node_listeners(node()) ],
-    Open = [ mqctl_errors:or_null(fun() -> ranch:get_port(Listener) end) || {Listener, _} <- ranch_server:get_listener_sups() ],
+    %% RabbitMQ's table has the protocols, but can lose rows in a partition. So the ports come from
+    %% Ranch.
+    Protocols =
+        [ {Port, Protocol}
+          || {listener, _, Protocol, _, _, Port, _} <- rabbit_networking:node_listeners(node()) ],
+    Open = [ mqctl_errors:or_null(fun() -> ranch:get_port(Listener) end)
+             || {Listener, _} <- ranch_server:get_listener_sups() ],
     Ports = lists:usort(Open ++ [ Port || {Port, clustering} <- Protocols ]),
     Tls = application:get_env(rabbit, ssl_options, []),
     #{
-      open => [ #{port => Port, protocol => proplists:get_value(Port, Protocols, null)} || Port <- Ports, is_integer(Port) ],
+      open => [ #{port => Port, protocol => proplists:get_value(Port, Protocols, null)}
+                || Port <- Ports, is_integer(Port) ],
       pathPrefix => text(application:get_env(rabbitmq_management, path_prefix, "")),
       hasCertificate => lists:keymember(certfile, 1, Tls),
       authorityFile => hd([ text(File) || {cacertfile, File} <- Tls ] ++ [null]),
@@ -22,7 +27,9 @@ listeners() ->
 
 
 stream_redirect(undefined) -> null;
-stream_redirect(_Supervisor) -> mqctl_errors:or_null(fun() -> #{host => text(rabbit_stream:host()), port => rabbit_stream:port()} end).
+stream_redirect(_Supervisor) ->
+    mqctl_errors:or_null(
+      fun() -> #{host => text(rabbit_stream:host()), port => rabbit_stream:port()} end).
 
 
 %% Returns `null` if another backend can supply users or permissions.
@@ -36,7 +43,8 @@ accounts(Username) ->
 
 %% mqctl assumes `guest` if it can't read the Secret. The setting may be encrypted.
 declared_user(<<"guest">> = Guest) ->
-    mqctl_errors:or_else(fun() -> iolist_to_binary(application:get_env(rabbit, default_user, Guest)) end, Guest);
+    mqctl_errors:or_else(
+      fun() -> iolist_to_binary(application:get_env(rabbit, default_user, Guest)) end, Guest);
 declared_user(Username) ->
     Username.
 
@@ -48,10 +56,17 @@ internal_accounts(Declared) ->
     Default = application:get_env(rabbit, default_vhost, <<"/">>),
     #{
       count => length(Users),
-      declared => #{name => text(Declared), exists => Exists, hasPermissions => Exists andalso has_permissions(Declared)},
+      declared => #{
+                    name => text(Declared),
+                    exists => Exists,
+                    hasPermissions =>
+                        Exists andalso has_permissions(Declared)
+                   },
       %% Each lookup scans all permissions, so a long list of users isn't checked.
-      nobodyHasPermissions => length(Users) =< 20 andalso not lists:any(fun(User) -> has_permissions(User) end, Users),
-      vhost => hd([ text(Default) || lists:member(Default, Vhosts) ] ++ [ text(Vhost) || Vhost <- lists:sublist(Vhosts, 1) ] ++ [null]),
+      nobodyHasPermissions =>
+          length(Users) =< 20 andalso not lists:any(fun(User) -> has_permissions(User) end, Users),
+      vhost => hd([ text(Default) || lists:member(Default, Vhosts) ] ++
+                  [ text(Vhost) || Vhost <- lists:sublist(Vhosts, 1) ] ++ [null]),
       importsDefinitions => imports_definitions()
      }.
 
@@ -61,17 +76,21 @@ has_permissions(User) ->
 
 
 imports_definitions() ->
-    Files = [ application:get_env(Application, load_definitions, none) || Application <- [rabbit, rabbitmq_management] ],
-    Files =/= [none, none] orelse lists:keymember(import_backend, 1, application:get_env(rabbit, definitions, [])).
+    Files = [ application:get_env(Application, load_definitions, none)
+              || Application <- [rabbit, rabbitmq_management] ],
+    Files =/= [none, none] orelse
+    lists:keymember(import_backend, 1, application:get_env(rabbit, definitions, [])).
 
 
 -spec declared_plugins() -> map().
 declared_plugins() ->
     %% Bitnami's image reads the second variable.
-    Variables = os:getenv("RABBITMQ_ENABLED_PLUGINS", "") ++ " " ++ os:getenv("RABBITMQ_PLUGINS", ""),
+    Variables =
+        os:getenv("RABBITMQ_ENABLED_PLUGINS", "") ++ " " ++ os:getenv("RABBITMQ_PLUGINS", ""),
     #{
       inFile => rabbit_plugins:read_enabled(rabbit_plugins:enabled_plugins_file()),
-      inEnvironment => [ text(Name) || Name <- string:lexemes(Variables, " ,;\n\"[]."), Name =/= "ALL" ]
+      inEnvironment => [ text(Name)
+                         || Name <- string:lexemes(Variables, " ,;\n\"[]."), Name =/= "ALL" ]
      }.
 
 

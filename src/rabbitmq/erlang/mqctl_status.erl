@@ -8,11 +8,16 @@
 -spec read(map()) -> map().
 read(#{<<"details">> := Details} = Input) ->
     IsRunning = mqctl_errors:or_null(fun rabbit:is_running/0),
-    Always = [node, version, khepri, members, isPaused, isStopped, alarms, memory, memoryLimit, watermark, diskFree, diskLimit, uptime],
+    Always = [node, version, khepri, members, isPaused, isStopped, alarms, memory, memoryLimit,
+              watermark, diskFree, diskLimit, uptime],
     Credentials = [authBackends, cookie, cookieFile, login, restrictsLogin],
     Requested = [ binary_to_atom(Detail, utf8) || Detail <- Details ],
-    WhileRunning = [ Field || IsRunning =:= true, Field <- [flagsOff, users, serving, wal, dataId | Requested] ],
-    {AboutQueues, Others} = lists:partition(fun(Field) -> Field =:= impaired orelse Field =:= queueReport end, WhileRunning),
+    WhileRunning = [ Field
+                     || IsRunning =:= true,
+                        Field <- [flagsOff, users, serving, wal, dataId | Requested] ],
+    {AboutQueues, Others} =
+        lists:partition(fun(Field) -> Field =:= impaired orelse Field =:= queueReport end,
+                        WhileRunning),
 
     Peers = if_available(peers, fun() -> mqctl_health:peers() end, #{}),
     Facts = facts(Always ++ Credentials ++ Others, Input),
@@ -20,19 +25,23 @@ read(#{<<"details">> := Details} = Input) ->
     %% Only a broker without any of the expected users can have none at all.
     Accounts = facts([ accounts || maps:get(users, Facts, null) =:= [] ] -- Others, Input),
 
-    QueueFacts = mqctl_queues:with_room_for_all(fun() -> queue_facts(AboutQueues, Peers, IsRunning) end),
+    QueueFacts =
+        mqctl_queues:with_room_for_all(fun() -> queue_facts(AboutQueues, Peers, IsRunning) end),
     lists:foldl(fun maps:merge/2, #{running => IsRunning}, [Peers, Facts, Accounts, QueueFacts]).
 
 
 %% The queues are read only once, because a broker can have a huge number of them.
 queue_facts(Fields, Peers, IsRunning) ->
-    Queues = if_available(queues, fun() -> IsRunning =:= true andalso mqctl_versions:queues() end, false),
+    Queues = if_available(queues,
+                          fun() -> IsRunning =:= true andalso mqctl_versions:queues() end,
+                          false),
     Facts = facts(Fields, Peers#{queues => Queues}),
     maps:merge(Facts, if_available(queueTotals, fun() -> totals(Queues) end, #{})).
 
 
 facts(Fields, Input) ->
-    maps:from_list([ {Field, if_available(Field, fun() -> fact(Field, Input) end, null)} || Field <- Fields ]).
+    maps:from_list([ {Field, if_available(Field, fun() -> fact(Field, Input) end, null)}
+                     || Field <- Fields ]).
 
 
 if_available(Fact, Read, Placeholder) ->
@@ -65,7 +74,8 @@ fact(watermark, _) ->
     integer(vm_memory_monitor:get_memory_limit());
 fact(wal, _) ->
     {Dir, Limit} = mqctl_versions:write_ahead_log(),
-    Sizes = [ filelib:file_size(filename:join(Dir, File)) || File <- filelib:wildcard("*.wal", Dir) ],
+    Sizes = [ filelib:file_size(filename:join(Dir, File))
+              || File <- filelib:wildcard("*.wal", Dir) ],
     #{bytes => lists:sum(Sizes), limit => Limit};
 fact(dataId, _) ->
     mqctl_data_id:read();
@@ -97,11 +107,13 @@ fact(users, #{<<"username">> := Username}) ->
       || Row <- rabbit_auth_backend_internal:list_users(),
          Name <- [proplists:get_value(user, Row)],
          Tags <- [lists:map(fun rabbit_data_coercion:to_binary/1, proplists:get_value(tags, Row))],
-         lists:member(Name, [Username, <<"guest">>]) orelse mqctl_credentials:is_created_by_mqctl(Tags) ];
+         lists:member(Name, [Username, <<"guest">>]) orelse
+         mqctl_credentials:is_created_by_mqctl(Tags) ];
 fact(defined, _) ->
     #{
       vhosts => [ #{name => Vhost} || Vhost <- rabbit_vhost:list_names() ],
-      users => [ #{name => proplists:get_value(user, Row)} || Row <- rabbit_auth_backend_internal:list_users() ],
+      users => [ #{name => proplists:get_value(user, Row)}
+                 || Row <- rabbit_auth_backend_internal:list_users() ],
       policies => [ policy(maps:from_list(Row)) || Row <- rabbit_policy:list() ]
      };
 fact(applications, _) ->
@@ -112,8 +124,14 @@ fact(differingSettings, #{<<"conf">> := Conf, <<"advanced">> := Advanced}) ->
 fact(largest, #{<<"largest">> := Count}) ->
     Messages = {'+', '$3', '$4'},
     Pattern = {{resource, '$1', queue, '$2'}, '$3', '$4', '_', '_'},
-    Sizes = ets:select(queue_coarse_metrics, [{Pattern, [{'>', Messages, 0}], [{{Messages, '$1', '$2'}}]}]),
-    [ #{vhost => mqctl_text:from_bytes(Vhost), name => mqctl_text:from_bytes(Name), messages => Size}
+    Sizes = ets:select(queue_coarse_metrics,
+                       [{Pattern, [{'>', Messages, 0}], [{{Messages, '$1', '$2'}}]}]),
+    [ #{
+        vhost => mqctl_text:from_bytes(Vhost),
+        name => mqctl_text:from_bytes(Name),
+        messages =>
+            Size
+       }
       || {Size, Vhost, Name} <- lists:sublist(lists:reverse(lists:sort(Sizes)), Count) ];
 fact(brokenExchanges, _) ->
     mqctl_exchanges:broken();
@@ -133,12 +151,19 @@ fact(queueReport, #{up := Up, queues := Queues}) ->
     %% Only the first broker reports this, and it queries all the others.
     true = lists:min(Up) =:= node(),
     All = mqctl_queues:all(Queues),
-    #{total => length(All), impaired => mqctl_errors:or_null(fun() -> impaired(mqctl_queues:shared(All)) end)}.
+    #{
+      total => length(All),
+      impaired =>
+          mqctl_errors:or_null(fun() -> impaired(mqctl_queues:shared(All)) end)
+     }.
 
 
 impaired(Queues) ->
     Report = mqctl_queues:report(impaired, false, Queues),
-    Report#{dependents => if_available(dependentQueues, fun() -> mqctl_queues:dependents(Queues) end, null)}.
+    Report#{
+      dependents =>
+          if_available(dependentQueues, fun() -> mqctl_queues:dependents(Queues) end, null)
+     }.
 
 
 %% The monitors return `unknown` or 'NaN' before their first measurement.
@@ -146,25 +171,33 @@ integer(Value) when is_integer(Value) -> Value;
 integer(_Unknown) -> null.
 
 
-policy(#{definition := Pairs} = Policy) when is_list(Pairs) -> Policy#{definition := maps:from_list(Pairs)};
+policy(#{definition := Pairs} = Policy) when is_list(Pairs) ->
+    Policy#{definition := maps:from_list(Pairs)};
 policy(Policy) -> Policy.
 
 
 %% Each broker has the metrics of the queues that it leads.
 totals(All) when is_list(All) ->
-    Queues = mqctl_columns:filter(All, lists:map(fun amqqueue:get_state/1, All), '$1', [{'=/=', '$1', stopped}]),
+    Queues = mqctl_columns:filter(All,
+                                  lists:map(fun amqqueue:get_state/1, All),
+                                  '$1',
+                                  [{'=/=', '$1', stopped}]),
     Types = lists:map(fun amqqueue:get_type/1, Queues),
     WithMetrics = [rabbit_classic_queue, rabbit_quorum_queue, rabbit_stream_queue],
-    Metrics = ets:select(queue_coarse_metrics, [{{'_', '$1', '$2', '_', '_'}, [], [{{'$1', '$2'}}]}]),
+    Metrics = ets:select(queue_coarse_metrics,
+                         [{{'_', '$1', '$2', '_', '_'}, [], [{{'$1', '$2'}}]}]),
     {Ready, Unacked} = lists:unzip(Metrics),
 
     %% A quorum queue has a name and a broker in place of a pid, and a new stream has neither.
-    IsLocal = {'orelse', {'andalso', {is_pid, '$1'}, {'=:=', {node, '$1'}, {node}}}, {'=:=', {element, 2, '$1'}, {node}}},
+    IsLocal = {'orelse', {'andalso', {is_pid, '$1'}, {'=:=', {node, '$1'}, {node}}},
+                         {'=:=', {element, 2, '$1'}, {node}}},
     #{
       queues => length(Queues),
       hasStreams => mqctl_queues:streams() =/= [],
-      leaders => length(mqctl_columns:match(lists:map(fun amqqueue:get_pid/1, Queues), {'$1', [IsLocal], [true]})),
-      countable => lists:sum([ length(mqctl_columns:match(Types, {Type, [], [true]})) || Type <- WithMetrics ]),
+      leaders => length(mqctl_columns:match(lists:map(fun amqqueue:get_pid/1, Queues),
+                                            {'$1', [IsLocal], [true]})),
+      countable => lists:sum([ length(mqctl_columns:match(Types, {Type, [], [true]}))
+                               || Type <- WithMetrics ]),
       counted => length(Metrics),
       ready => lists:sum(Ready),
       unacked => lists:sum(Unacked)

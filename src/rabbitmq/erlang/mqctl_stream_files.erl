@@ -20,7 +20,8 @@ repair(Name) ->
     ok = file:close(Device),
 
     %% Consumers can't get past a gap. A segment is named after its first offset.
-    Names = lists:map(fun filename:rootname/1, filelib:wildcard(filename:join(filename:dirname(Name), "*.segment"))),
+    Names = lists:map(fun filename:rootname/1,
+                      filelib:wildcard(filename:join(filename:dirname(Name), "*.segment"))),
     {Older, [Name | Newer]} = lists:splitwith(fun(Other) -> Other =/= Name end, Names),
     HasGap = Newer =/= [] andalso list_to_integer(filename:basename(hd(Newer))) =/= NextOffset,
     HasGap andalso [ mqctl_files:set_aside(File) || File <- files(Older) ],
@@ -38,11 +39,16 @@ files(Names) ->
 %% Returns the records for the intact chunks, and the offset that follows them.
 index_records(Device, Position, Records, NextOffset) ->
     case file:pread(Device, Position, 48) of
-        {ok, <<16#50, Type, _:16, Messages:32, Time:64, Epoch:64, Offset:64, Checksum:32, DataBytes:32, TrailerBytes:32, FilterBytes, _:24>>} ->
+        {ok, <<16#50, Type, _:16, Messages:32, Time:64, Epoch:64, Offset:64, Checksum:32,
+               DataBytes:32, TrailerBytes:32, FilterBytes, _:24>>} ->
             Data = Position + 48 + FilterBytes,
             Record = <<Offset:64, Time:64, Epoch:64, Position:32, Type>>,
             case has_checksum(file:pread(Device, Data, DataBytes), Checksum) of
-                true -> index_records(Device, Data + DataBytes + TrailerBytes, [Record | Records], Offset + Messages);
+                true ->
+                    index_records(Device,
+                                  Data + DataBytes + TrailerBytes,
+                                  [Record | Records],
+                                  Offset + Messages);
                 false -> {lists:reverse(Records), NextOffset}
             end;
         _ ->

@@ -15,7 +15,8 @@ shrink(Survivors, Lost) ->
     Id = rabbit_stream_coordinator,
 
     %% There is no coordinator until the first stream is declared.
-    case [ Broker || Broker <- Survivors, is_pid(erpc:call(Broker, erlang, whereis, [Id], 20000)) ] of
+    case [ Broker
+           || Broker <- Survivors, is_pid(erpc:call(Broker, erlang, whereis, [Id], 20000)) ] of
         [] ->
             ok;
         Running ->
@@ -27,12 +28,16 @@ shrink(Survivors, Lost) ->
     end.
 
 
-%% Deleting a replica stops all members, which then elect the most advanced one. But if the writer had
-%% already stopped for lack of a majority, the coordinator waits forever for it to stop again (seen on
-%% 3.10.8). So that member first rejoins as a replica. `member_deleted` leaves its files alone.
+%% Deleting a replica stops all members, which then elect the most advanced one. But if the writer
+%% had already stopped for lack of a majority, the coordinator waits forever for it to stop again
+%% (seen on 3.10.8). So that member first rejoins as a replica. `member_deleted` leaves its files
+%% alone.
 remove_members(Coordinator, Stream, Lost) ->
     mqctl_limits:safe_point(),
-    Send = fun(Command, Broker) -> {ok, _, _} = ra:process_command(Coordinator, {Command, id(Stream), #{node => Broker}}) end,
+    Send = fun(Command, Broker) ->
+                   {ok, _, _} =
+                       ra:process_command(Coordinator, {Command, id(Stream), #{node => Broker}})
+           end,
     Staying = mqctl_versions:member_brokers(Stream) -- Lost,
 
     case [ Broker || Broker <- maps:keys(members(Stream)), lists:member(Broker, Lost) ] of
@@ -40,8 +45,13 @@ remove_members(Coordinator, Stream, Lost) ->
             ok;
         [Last | Others] = Leaving ->
             case length(Staying) > length(Leaving) of
-                true -> mqctl_errors:retry(fun() -> is_integer(last_offset(mqctl_queues:current(Stream))) andalso ok end, 120);
-                false -> [ Send(Command, Broker) || Broker <- Staying, Command <- [member_deleted, add_replica] ]
+                true ->
+                    mqctl_errors:retry(
+                      fun() -> is_integer(last_offset(mqctl_queues:current(Stream))) andalso ok end,
+                      120);
+                false ->
+                    [ Send(Command, Broker)
+                      || Broker <- Staying, Command <- [member_deleted, add_replica] ]
             end,
             [ Send(member_deleted, Broker) || Broker <- Others ],
             Send(delete_replica, Last),
@@ -64,19 +74,21 @@ record_offsets(Lost) ->
 require_running_without(Lost) ->
     IsRunning = fun(Stream) ->
                         Members = mqctl_versions:member_brokers(Stream),
-                        Members -- Lost =:= Members andalso is_integer(mqctl_errors:tolerate(fun() -> last_offset(Stream) end))
+                        Members -- Lost =:= Members andalso
+                        is_integer(mqctl_errors:tolerate(fun() -> last_offset(Stream) end))
                 end,
     case [ Stream || Stream <- surviving(Lost), not IsRunning(Stream) ] of
         [] ->
             ok;
         [First | _] = Waiting ->
-            Format = "some streams are not running without the lost brokers (~b in total), such as `~ts`",
+            Format = "some streams are not running without the lost brokers (~b in total), "
+                     "such as `~ts`",
             mqctl_errors:fail(Format, [length(Waiting), mqctl_queues:title(First)])
     end.
 
 
-%% Fails if a stream ends before the offset that `shrink` recorded on this broker. Returns `false` if
-%% there are streams, but no record to compare them with.
+%% Fails if a stream ends before the offset that `shrink` recorded on this broker. Returns `false`
+%% if there are streams, but no record to compare them with.
 -spec verify(map()) -> boolean().
 verify(_Input) ->
     mqctl_members:lock(),
@@ -87,12 +99,16 @@ verify(_Input) ->
 
 
 require_offsets(Recorded) ->
-    case [ Stream || Stream <- mqctl_queues:streams(), {ok, Offset} <- [maps:find(id(Stream), Recorded)], last_offset(Stream) < Offset ] of
+    case [ Stream
+           || Stream <- mqctl_queues:streams(),
+              {ok, Offset} <- [maps:find(id(Stream), Recorded)],
+              last_offset(Stream) < Offset ] of
         [] ->
             file:delete(offsets_file()),
             true;
         [First | _] = Shorter ->
-            Format = "some streams have lost messages (~b affected), such as `~ts`; to accept the loss, delete the file ~ts",
+            Format = "some streams have lost messages (~b affected), such as `~ts`; "
+                     "to accept the loss, delete the file ~ts",
             mqctl_errors:fail(Format, [length(Shorter), mqctl_queues:title(First), offsets_file()])
     end.
 
@@ -102,7 +118,8 @@ require_offsets(Recorded) ->
 -spec replace_coordinator() -> ok.
 replace_coordinator() ->
     Id = rabbit_stream_coordinator,
-    [ mqctl_files:set_aside(ra_env:server_data_dir(coordination, Old)) || Old <- [ra_directory:uid_of(coordination, Id)], Old =/= undefined ],
+    [ mqctl_files:set_aside(ra_env:server_data_dir(coordination, Old))
+      || Old <- [ra_directory:uid_of(coordination, Id)], Old =/= undefined ],
     mqctl_errors:tolerate(fun() -> ra:force_delete_server(coordination, {Id, node()}) end),
     lists:foreach(fun(Stream) -> announce(Stream) end, mqctl_queues:streams()).
 
@@ -112,7 +129,8 @@ replace_coordinator() ->
 %% their files to match.
 -spec announce(tuple()) -> term().
 announce(Stream) ->
-    IsUnknown = not is_pid(whereis(rabbit_stream_coordinator)) orelse rabbit_stream_coordinator:members(id(Stream)) =:= {error, not_found},
+    IsUnknown = not is_pid(whereis(rabbit_stream_coordinator)) orelse
+        rabbit_stream_coordinator:members(id(Stream)) =:= {error, not_found},
     IsUnknown andalso mqctl_versions:member_brokers(Stream) =:= [node()] andalso
     mqctl_errors:tolerate(fun() -> rabbit_stream_coordinator:new_stream(Stream, node()) end).
 
@@ -134,7 +152,8 @@ while_stopped(Stream, Work) ->
 
 
 surviving(Lost) ->
-    [ Stream || Stream <- mqctl_queues:streams(), mqctl_versions:member_brokers(Stream) -- Lost =/= [] ].
+    [ Stream
+      || Stream <- mqctl_queues:streams(), mqctl_versions:member_brokers(Stream) -- Lost =/= [] ].
 
 
 %% The ID changes if a client deletes and redeclares the stream.

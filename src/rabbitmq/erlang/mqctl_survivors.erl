@@ -1,5 +1,5 @@
-%% Turns the surviving brokers into a cluster of their own. The input lists the `survivors`, including
-%% this broker, and the `lost` ones. Every call is safe to retry.
+%% Turns the surviving brokers into a cluster of their own. The input lists the `survivors`,
+%% including this broker, and the `lost` ones. Every call is safe to retry.
 -module(mqctl_survivors).
 
 -export([boot/1, take_over/1]).
@@ -34,24 +34,30 @@ unblock(_UsesKhepri, Survivors, Lost) ->
             stopped = mnesia:stop(),
             resume(node());
         {false, false, yes} ->
-            HasMirrors andalso mnesia:wait_for_tables([rabbit_user], 0) =/= ok andalso promote_mirrors(Survivors, Lost),
+            HasMirrors andalso
+            mnesia:wait_for_tables([rabbit_user], 0) =/= ok andalso
+            promote_mirrors(Survivors, Lost),
             rabbit_table:force_load();
         _ ->
             resume(node())
     end.
 
 
-%% A booting broker deletes its mirrors' messages unless it's recorded as their leader. The boot keeps
-%% waiting for the other tables in the meantime. A mirror that stopped cleanly is no longer listed as
-%% recoverable, although it still has its files, so this broker is always a candidate.
-%% Source: RabbitMQ 3 documentation, Classic Queue Mirroring, "Loss of a Leader While All Mirrors are Stopped".
+%% A booting broker deletes its mirrors' messages unless it's recorded as their leader. The boot
+%% keeps waiting for the other tables in the meantime. A mirror that stopped cleanly is no longer
+%% listed as recoverable, although it still has its files, so this broker is always a candidate.
+%% Source: RabbitMQ 3 documentation, Classic Queue Mirroring, "Loss of a Leader While All Mirrors
+%% are Stopped".
 promote_mirrors(Survivors, Lost) ->
     yes = mnesia:force_load_table(rabbit_durable_queue),
-    [ mnesia:dirty_write(rabbit_durable_queue, amqqueue:set_pid(Queue, rabbit_misc:node_to_fake_pid(Mirror)))
+    [ mnesia:dirty_write(rabbit_durable_queue,
+                         amqqueue:set_pid(Queue, rabbit_misc:node_to_fake_pid(Mirror)))
       || Queue <- ets:tab2list(rabbit_durable_queue),
          mqctl_queues:type(Queue) =:= classic,
          lists:member(amqqueue:qnode(Queue), Lost),
-         [Mirror | _] <- [[ Broker || Broker <- amqqueue:get_recoverable_slaves(Queue) ++ [node()], lists:member(Broker, Survivors) ]] ].
+         [Mirror | _] <- [[ Broker
+                            || Broker <- amqqueue:get_recoverable_slaves(Queue) ++ [node()],
+                               lists:member(Broker, Survivors) ]] ].
 
 
 %% Makes every queue available without the lost brokers, and then forgets those. A queue that has no
@@ -62,28 +68,35 @@ take_over(Input) ->
     [ mqctl_errors:retry(fun() -> require_running(Broker) end, 40) || Broker <- Survivors ],
 
     Affected = [ Queue || Queue <- mqctl_queues:all(), hosts(Queue) -- Lost =/= hosts(Queue) ],
-    {Orphans, WithCopies} = lists:partition(fun(Queue) -> hosts(Queue) -- Lost =:= [] end, Affected),
+    {Orphans, WithCopies} =
+        lists:partition(fun(Queue) -> hosts(Queue) -- Lost =:= [] end, Affected),
     {Replicated, Unreplicated} = lists:partition(fun(Queue) -> is_replicated(Queue) end, Orphans),
 
     mqctl_members:record_sizes(),
-    [ shrink_quorum_queue(Queue, Lost) || Queue <- WithCopies, mqctl_queues:type(Queue) =:= quorum ],
+    [ shrink_quorum_queue(Queue, Lost)
+      || Queue <- WithCopies, mqctl_queues:type(Queue) =:= quorum ],
     adopt(Unreplicated),
 
     %% Mnesia doesn't load the bindings of a queue that was down at boot.
-    mqctl_versions:uses_khepri() =:= true orelse rabbit_binding:recover([], lists:map(fun amqqueue:get_name/1, Orphans)),
+    mqctl_versions:uses_khepri() =:= true orelse
+    rabbit_binding:recover([], lists:map(fun amqqueue:get_name/1, Orphans)),
     mqctl_streams:shrink(Survivors, Lost),
 
     %% RabbitMQ places new members on stopped brokers too, so those have to be forgotten first.
     Definitions = save_definitions(Replicated),
-    [ ok = mqctl_versions:forget(Broker, node()) || Broker <- Lost, lists:member(Broker, mqctl_versions:members()) ],
+    [ ok = mqctl_versions:forget(Broker, node())
+      || Broker <- Lost, lists:member(Broker, mqctl_versions:members()) ],
     [ redeclare(Queue, Bindings, Lost) || {Queue, Bindings} <- Definitions ],
     ok = file:delete(definitions_file()).
 
 
 %% A retry has to find the queues that were deleted but not declared again.
 save_definitions(Queues) ->
-    Earlier = mqctl_errors:or_else(fun() -> binary_to_term(element(2, file:read_file(definitions_file()))) end, []),
-    All = Earlier ++ [ {Queue, rabbit_binding:list_for_destination(amqqueue:get_name(Queue))} || Queue <- Queues ],
+    Earlier = mqctl_errors:or_else(
+                fun() -> binary_to_term(element(2, file:read_file(definitions_file()))) end, []),
+    All = Earlier ++
+        [ {Queue, rabbit_binding:list_for_destination(amqqueue:get_name(Queue))}
+          || Queue <- Queues ],
     ok = file:write_file(definitions_file(), term_to_binary(All), [sync]),
     All.
 
@@ -94,7 +107,8 @@ definitions_file() ->
 
 prepare(#{<<"survivors">> := SurvivorNames, <<"lost">> := LostNames}) ->
     mqctl_members:lock(),
-    [Survivors, Lost] = [ lists:map(fun erlang:binary_to_atom/1, Names) || Names <- [SurvivorNames, LostNames] ],
+    [Survivors, Lost] = [ lists:map(fun erlang:binary_to_atom/1, Names)
+                          || Names <- [SurvivorNames, LostNames] ],
 
     Connected = [ Broker || Broker <- Lost, lists:member(Broker, nodes()) ],
     Replies = lists:zip(Connected, erpc:multicall(Connected, erlang, node, [], 5000)),
@@ -106,16 +120,19 @@ prepare(#{<<"survivors">> := SurvivorNames, <<"lost">> := LostNames}) ->
 
 
 require_running(Broker) ->
-    ask(Broker, rabbit, is_running, []) orelse mqctl_errors:fail("`~s` has not booted yet", [Broker]),
+    ask(Broker, rabbit, is_running, []) orelse
+    mqctl_errors:fail("`~s` has not booted yet", [Broker]),
     ok.
 
 
-%% Starts RabbitMQ if it was stopped, by hand or by `pause_minority`. In the second case, a process is
-%% waiting to start it once the majority is back.
+%% Starts RabbitMQ if it was stopped, by hand or by `pause_minority`. In the second case, a process
+%% is waiting to start it once the majority is back.
 resume(Broker) ->
     case is_stopped(Broker) of
         true ->
-            [ exit(Waiting, kill) || Waiting <- [ask(Broker, erlang, whereis, [rabbit_outside_app_process])], is_pid(Waiting) ],
+            [ exit(Waiting, kill)
+              || Waiting <- [ask(Broker, erlang, whereis, [rabbit_outside_app_process])],
+                 is_pid(Waiting) ],
             Output = ask(Broker, erlang, whereis, [user]),
             group_leader(Output, spawn(Broker, rabbit, start, []));
         false ->
@@ -124,7 +141,8 @@ resume(Broker) ->
 
 
 is_stopped(Broker) ->
-    element(1, ask(Broker, init, get_status, [])) =:= started andalso ask(Broker, rabbit_boot_state, get, []) =:= stopped.
+    element(1, ask(Broker, init, get_status, [])) =:= started andalso
+    ask(Broker, rabbit_boot_state, get, []) =:= stopped.
 
 
 is_replicated(Queue) ->
@@ -144,7 +162,8 @@ shrink_quorum_queue(Queue, Lost) ->
     {Name, _} = amqqueue:get_pid(Queue),
 
     Runs = fun(Broker) -> is_pid(ask(Broker, erlang, whereis, [Name])) end,
-    [ mqctl_errors:tolerate(fun() -> mqctl_versions:restart_member({Name, Broker}) end) || Broker <- hosts(Queue) -- Lost, not Runs(Broker) ],
+    [ mqctl_errors:tolerate(fun() -> mqctl_versions:restart_member({Name, Broker}) end)
+      || Broker <- hosts(Queue) -- Lost, not Runs(Broker) ],
 
     case lists:filter(Runs, hosts(Queue) -- Lost) of
         [] ->
@@ -158,7 +177,8 @@ shrink_quorum_queue(Queue, Lost) ->
 %% A durable queue that starts here updates its own record. The others ended with their broker.
 adopt(Queues) ->
     Durable = lists:filter(fun amqqueue:is_durable/1, mqctl_queues:shared(Queues)),
-    [ rabbit_amqqueue:internal_delete(mqctl_versions:deletion_key(Queue), <<"mqctl">>) || Queue <- Queues -- Durable ],
+    [ rabbit_amqqueue:internal_delete(mqctl_versions:deletion_key(Queue), <<"mqctl">>)
+      || Queue <- Queues -- Durable ],
     [ mqctl_repair:start_classic_queue(Queue) || Queue <- Durable ].
 
 
@@ -169,10 +189,13 @@ redeclare(Queue, Bindings, Lost) ->
     %% The type may have come from a default that has changed since.
     Type = {<<"x-queue-type">>, longstr, atom_to_binary(mqctl_queues:type(Queue))},
     Arguments = lists:keystore(<<"x-queue-type">>, 1, amqqueue:get_arguments(Queue), Type),
-    {_New, _} = rabbit_amqqueue:declare(amqqueue:get_name(Queue), true, false, Arguments, none, <<"mqctl">>),
+    {_New, _} = rabbit_amqqueue:declare(
+                  amqqueue:get_name(Queue), true, false, Arguments, none, <<"mqctl">>),
 
     %% The binding to the default exchange is implicit.
-    [ rabbit_binding:add(Binding, <<"mqctl">>) || {binding, {resource, _, exchange, Source}, _, _, _} = Binding <- Bindings, Source =/= <<>> ].
+    [ rabbit_binding:add(Binding, <<"mqctl">>)
+      || {binding, {resource, _, exchange, Source}, _, _, _} = Binding <- Bindings,
+         Source =/= <<>> ].
 
 
 ask(Broker, Module, Function, Arguments) ->

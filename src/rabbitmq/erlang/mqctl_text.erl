@@ -11,7 +11,8 @@ from_bytes(Bytes) ->
     from_bytes(Bytes, 1024).
 
 
-%% Returns UTF-8. Longer text is truncated, and ends with its length and a checksum, so that different names stay different.
+%% Returns UTF-8. Longer text is truncated, and ends with its length and a checksum, so that
+%% different names stay different.
 -spec from_bytes(binary(), non_neg_integer()) -> binary().
 from_bytes(Bytes, MaxBytes) when byte_size(Bytes) =< MaxBytes ->
     as_utf8(Bytes);
@@ -36,13 +37,16 @@ as_utf8(Bytes) ->
             Bytes;
         false ->
             %% An interpreted comprehension would be a hundred times slower.
-            ToCharacter = ets:match_spec_compile([{'$1', [{'>', '$1', 0}, {'<', '$1', 128}], ['$1']}, {'$1', [], [{'+', '$1', 16#10FE00}]}]),
+            ToCharacter =
+                ets:match_spec_compile([{'$1', [{'>', '$1', 0}, {'<', '$1', 128}], ['$1']},
+                                        {'$1', [], [{'+', '$1', 16#10FE00}]}]),
             unicode:characters_to_binary(ets:match_spec_run(binary_to_list(Bytes), ToCharacter))
     end.
 
 
 is_plain(Bytes) ->
-    unicode:characters_to_binary(Bytes) =:= Bytes andalso binary:match(Bytes, [<<0>>, <<16#F4, 16#8F>>]) =:= nomatch.
+    unicode:characters_to_binary(Bytes) =:= Bytes andalso
+    binary:match(Bytes, [<<0>>, <<16#F4, 16#8F>>]) =:= nomatch.
 
 
 %% `from_bytes` for many names. They rarely need changing, and one combined check is much faster
@@ -59,8 +63,10 @@ all_from_bytes(Names) ->
 %% Returns `[Vhost, Name]` for each queue or exchange.
 -spec resource_names([tuple()]) -> [[binary()]].
 resource_names(Resources) ->
-    Vhosts = all_from_bytes(mqctl_columns:match(Resources, {{resource, '$1', '_', '_'}, [], ['$1']})),
-    Names = all_from_bytes(mqctl_columns:match(Resources, {{resource, '_', '_', '$1'}, [], ['$1']})),
+    Vhosts =
+        all_from_bytes(mqctl_columns:match(Resources, {{resource, '$1', '_', '_'}, [], ['$1']})),
+    Names =
+        all_from_bytes(mqctl_columns:match(Resources, {{resource, '_', '_', '$1'}, [], ['$1']})),
     mqctl_columns:match(lists:zip(Vhosts, Names), {{'$1', '$2'}, [], [['$1', '$2']]}).
 
 
@@ -70,5 +76,6 @@ to_bytes(Text) ->
     << <<(bytes_of(Character))/binary>> || <<Character/utf8>> <= Text >>.
 
 
-bytes_of(Character) when Character >= 16#10FE00, Character =< 16#10FEFF -> <<(Character - 16#10FE00)>>;
+bytes_of(Character) when Character >= 16#10FE00, Character =< 16#10FEFF ->
+    <<(Character - 16#10FE00)>>;
 bytes_of(Character) -> <<Character/utf8>>.

@@ -24,11 +24,14 @@ log_in(#{<<"username">> := Username, <<"password">> := Password}) ->
 obstacles() ->
     Options = setting(ssl_options),
     Mounts = ["/mqctl/tls/tls.crt", "/etc/rabbitmq-tls/tls.crt"],
-    Checks = [{<<"ssl_options.fail_if_no_peer_cert">>, proplists:get_value(fail_if_no_peer_cert, Options)},
-              {<<"ssl_options.certfile">>, not lists:member(proplists:get_value(certfile, Options), Mounts)},
+    Checks = [{<<"ssl_options.fail_if_no_peer_cert">>,
+               proplists:get_value(fail_if_no_peer_cert, Options)},
+              {<<"ssl_options.certfile">>,
+               not lists:member(proplists:get_value(certfile, Options), Mounts)},
               {<<"proxy_protocol">>, setting(proxy_protocol)},
               {<<"auth_mechanisms">>, not lists:member('PLAIN', setting(auth_mechanisms))},
-              {<<"auth_backends">>, not lists:member(rabbit_auth_backend_internal, setting(auth_backends))}],
+              {<<"auth_backends">>,
+               not lists:member(rabbit_auth_backend_internal, setting(auth_backends))}],
     [ Name || {Name, true} <- Checks ].
 
 
@@ -36,14 +39,16 @@ setting(Key) ->
     application:get_env(rabbit, Key, []).
 
 
-%% Source: AMQP 0-9-1, class `connection` (10), with the methods `start` (10), `start-ok` (11) and `tune` (30).
+%% Source: AMQP 0-9-1, class `connection` (10), with the methods `start` (10), `start-ok` (11) and
+%% `tune` (30).
 connect(Username, Password) ->
     Port =
         case hd(setting(ssl_listeners)) of
             {_Address, Number} -> Number;
             Number -> Number
         end,
-    {ok, Socket} = ssl:connect({127, 0, 0, 1}, Port, [binary, {active, false}, {verify, verify_none}], 8000),
+    {ok, Socket} =
+        ssl:connect({127, 0, 0, 1}, Port, [binary, {active, false}, {verify, verify_none}], 8000),
     {ok, Certificate} = ssl:peercert(Socket),
 
     ok = ssl:send(Socket, <<"AMQP", 0, 0, 9, 1>>),

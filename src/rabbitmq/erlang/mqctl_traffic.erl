@@ -1,4 +1,5 @@
-%% What the clients of one broker do, and what happens to the queues that it leads: two readings with a pause between them.
+%% What the clients of one broker do, and what happens to the queues that it leads: two readings
+%% with a pause between them.
 -module(mqctl_traffic).
 
 -export([sample/1]).
@@ -14,8 +15,10 @@ sample(#{<<"milliseconds">> := Milliseconds, <<"queues">> := Selection, <<"parts
     %% subscription when this process exits.
     Subscription = make_ref(),
     Pattern = "^(connection.created|channel.created|user.authentication.failure)$",
-    Subscribe = fun() -> rabbit_event_consumer:register(self(), Subscription, infinity, Pattern) end,
-    lists:member(<<"connections">>, Parts) andalso mqctl_errors:optional(shortConnections, Subscribe, ok),
+    Subscribe =
+        fun() -> rabbit_event_consumer:register(self(), Subscription, infinity, Pattern) end,
+    lists:member(<<"connections">>, Parts) andalso
+    mqctl_errors:optional(shortConnections, Subscribe, ok),
 
     Queues = mqctl_depths:select(Selection),
     Before = read(Queues),
@@ -25,32 +28,50 @@ sample(#{<<"milliseconds">> := Milliseconds, <<"queues">> := Selection, <<"parts
                 Before;
             false ->
                 %% The first reading is part of the window.
-                timer:sleep(max(map_get(time, Before) + Milliseconds - erlang:monotonic_time(millisecond), 0)),
+                timer:sleep(
+                  max(map_get(time, Before) + Milliseconds - erlang:monotonic_time(millisecond),
+                      0)),
                 read(Queues)
         end,
 
     {messages, Mailbox} = process_info(self(), messages),
-    Events = [ maps:from_list(Event) || {Reference, Event, _} <- Mailbox, Reference =:= Subscription ],
+    Events = [ maps:from_list(Event)
+               || {Reference, Event, _} <- Mailbox, Reference =:= Subscription ],
     Seconds = max(map_get(time, After) - map_get(time, Before), 1) / 1000,
     Listed = mqctl_depths:listed(Queues, map_get(depths, After)),
-    Sample = #{before => Before, 'after' => After, seconds => Seconds, events => Events, queues => Queues#{listed => Listed}},
+    Sample = #{
+               before => Before,
+               'after' => After,
+               seconds => Seconds,
+               events => Events,
+               queues =>
+                   Queues#{listed => Listed}
+              },
 
     Always = [members, hasStatistics, consumerTimeout, counters, queueCount, queues, disk, flows],
-    maps:from_list([ {Part, Value}
-                     || Part <- Always ++ lists:map(fun erlang:binary_to_atom/1, Parts),
-                        Value <- mqctl_errors:optional(Part, fun() -> [part(Part, Sample)] end, []) ]).
+    maps:from_list(
+      [ {Part, Value}
+        || Part <- Always ++ lists:map(fun erlang:binary_to_atom/1, Parts),
+           Value <- mqctl_errors:optional(Part, fun() -> [part(Part, Sample)] end, []) ]).
 
 
 read(Queues) ->
     Time = erlang:monotonic_time(millisecond),
     Counters = mqctl_errors:optional(counters, fun() -> mqctl_counters:read() end, #{}),
     Channels = mqctl_channels:counters(),
-    #{time => Time, counters => Counters, channels => Channels, depths => mqctl_depths:read(Queues)}.
+    #{
+      time => Time,
+      counters => Counters,
+      channels => Channels,
+      depths =>
+          mqctl_depths:read(Queues)
+     }.
 
 
 %% If a broker has seen no messages and no connection churn, there are no rates to wait for.
 is_unused(#{counters := Counters, depths := Depths}) ->
-    lists:sum(maps:values(Counters)) =:= ets:info(connection_created, size) andalso mqctl_depths:are_empty(Depths).
+    lists:sum(maps:values(Counters)) =:= ets:info(connection_created, size) andalso
+    mqctl_depths:are_empty(Depths).
 
 
 part(members, _) ->
@@ -62,15 +83,19 @@ part(consumerTimeout, _) ->
         {ok, Milliseconds} when is_integer(Milliseconds) -> Milliseconds;
         _ -> null
     end;
-part(counters, #{before := #{counters := Before}, 'after' := #{counters := After}, seconds := Seconds}) ->
-    maps:map(fun(Name, Value) -> hd(mqctl_counters:changes([map_get(Name, Before)], [Value], Seconds)) end, After);
+part(counters,
+     #{before := #{counters := Before}, 'after' := #{counters := After}, seconds := Seconds}) ->
+    maps:map(
+      fun(Name, Value) -> hd(mqctl_counters:changes([map_get(Name, Before)], [Value], Seconds)) end,
+      After);
 part(queueCount, #{queues := #{count := Count}}) ->
     Count;
 part(queues, #{queues := Queues, before := #{depths := Before}, 'after' := #{depths := After}}) ->
     mqctl_depths:describe(Queues, Before, After);
 part(disk, #{queues := Queues}) ->
     mqctl_disk:by_queue(Queues);
-part(flows, #{before := #{channels := Before}, 'after' := #{channels := After}, seconds := Seconds}) ->
+part(flows,
+     #{before := #{channels := Before}, 'after' := #{channels := After}, seconds := Seconds}) ->
     mqctl_channels:flows(Before, After, Seconds);
 part(connections, #{events := Events}) ->
     mqctl_connections:describe(Events);
@@ -87,7 +112,8 @@ part(features, _) ->
 part(links, _) ->
     mqctl_links:list();
 part(usage, _) ->
-    Alarms = [ Resource || {resource_limit, Resource, Broker} <- rabbit:alarms(), Broker =:= node() ],
+    Alarms = [ Resource
+               || {resource_limit, Resource, Broker} <- rabbit:alarms(), Broker =:= node() ],
     maps:from_list([ {Resource, usage(Resource)} || Resource <- Alarms ]).
 
 
@@ -98,4 +124,6 @@ usage(memory) ->
 usage(disk) ->
     Dir = mqctl_versions:data_dir(),
     {ok, Names} = file:list_dir(Dir),
-    maps:from_list([ {unicode:characters_to_binary(Name), mqctl_files:dir_size(filename:join(Dir, Name))} || Name <- Names ]).
+    maps:from_list(
+      [ {unicode:characters_to_binary(Name), mqctl_files:dir_size(filename:join(Dir, Name))}
+        || Name <- Names ]).

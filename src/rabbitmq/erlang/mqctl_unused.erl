@@ -32,7 +32,9 @@ databases(Own, MountPoints) ->
 mount_points() ->
     [ Mount
       || {ok, Table} <- [file:read_file("/proc/self/mounts")],
-         {match, Rows} <- [re:run(Table, "^[^ ]+ ([^ ]+)", [global, multiline, {capture, [1], binary}])],
+         {match, Rows} <- [re:run(Table,
+                                  "^[^ ]+ ([^ ]+)",
+                                  [global, multiline, {capture, [1], binary}])],
          [Mount] <- Rows ].
 
 
@@ -52,7 +54,8 @@ subdirectories(Dir) ->
       || {ok, Names} <- [file:list_dir_all(Dir)],
          Name <- lists:sublist(lists:sort(Names), 200),
          Path <- [filename:join(Dir, Name)],
-         re:run(filename:basename(Path), "^[.]|^mqctl-|-upgrade-backup$|-plugins-expand$") =:= nomatch,
+         re:run(filename:basename(Path), "^[.]|^mqctl-|-upgrade-backup$|-plugins-expand$") =:=
+         nomatch,
          {ok, Info} <- [file:read_link_info(Path, [raw])],
          element(3, Info) =:= directory ].
 

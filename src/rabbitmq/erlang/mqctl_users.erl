@@ -42,7 +42,13 @@ write_each([#{<<"name">> := Name} = User | Others], Input) ->
     end.
 
 
-write_user(#{<<"name">> := Name, <<"tags">> := Words, <<"permissions">> := Rows, password := Password}, Input) ->
+write_user(#{
+             <<"name">> := Name,
+             <<"tags">> := Words,
+             <<"permissions">> := Rows,
+             password := Password
+            },
+           Input) ->
     #{<<"owner">> := Owner, <<"administrator">> := Administrator} = Input,
     By = <<"mqctl">>,
     Vhosts = [ Vhost || #{<<"vhost">> := Vhost} <- Rows ],
@@ -54,18 +60,24 @@ write_user(#{<<"name">> := Name, <<"tags">> := Words, <<"permissions">> := Rows,
     %% without its owner tag.
     Tags = [ binary_to_atom(Word, utf8) || Word <- Words ++ [Owner] ],
     exists(Name) orelse (ok = mqctl_versions:add_user(Name, Password, By, Tags)),
-    mqctl_credentials:accepts(Name, Password) orelse (ok = rabbit_auth_backend_internal:change_password(Name, Password, By)),
+    mqctl_credentials:accepts(Name, Password) orelse
+    (ok = rabbit_auth_backend_internal:change_password(Name, Password, By)),
     ok = rabbit_auth_backend_internal:set_tags(Name, Tags, By),
 
     [ ok = rabbit_auth_backend_internal:clear_permissions(Name, Vhost, By)
       || #{vhost := Vhost} <- permissions(Name), not lists:member(Vhost, Vhosts) ],
     [ ok = rabbit_auth_backend_internal:set_permissions(Name, Vhost, Configure, Write, Read, By)
-      || #{<<"vhost">> := Vhost, <<"configure">> := Configure, <<"write">> := Write, <<"read">> := Read} <- Rows ],
+      || #{
+           <<"vhost">> := Vhost,
+           <<"configure">> := Configure,
+           <<"write">> := Write,
+           <<"read">> := Read
+          } <- Rows ],
     mqctl_credentials:accepts(Name, Password) orelse exit(login_refused).
 
 
-%% Gives the administrator full access to new virtual hosts, as the management UI does for whoever creates one.
-%% Permissions that the administrator already has there stay as they are.
+%% Gives the administrator full access to new virtual hosts, as the management UI does for whoever
+%% creates one. Permissions that the administrator already has there stay as they are.
 -spec admit(binary() | null, [binary()]) -> ok.
 admit(null, _Vhosts) ->
     ok;
@@ -90,7 +102,9 @@ with_passwords(#{<<"users">> := Users, <<"passwords">> := Passwords}) ->
 
 first_problem(Users) ->
     Foreign = [ problem(Name, foreign, lists:join("\n", tags(Name)))
-                || #{<<"name">> := Name} <- Users, exists(Name), not mqctl_credentials:is_created_by_mqctl(tags(Name)) ],
+                || #{<<"name">> := Name} <- Users,
+                   exists(Name),
+                   not mqctl_credentials:is_created_by_mqctl(tags(Name)) ],
     Patterns = [ problem(Name, pattern, Pattern)
                  || #{<<"name">> := Name, <<"permissions">> := Rows} <- Users,
                     Row <- Rows,

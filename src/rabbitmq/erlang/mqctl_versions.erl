@@ -4,10 +4,39 @@
 %% Any other fallback must check the version, or it would hide a later removal.
 -module(mqctl_versions).
 
--export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_dir/0, forget/2, join/1]).
--export([queues/0, durable_queues/0, durable_queues/1, member_brokers/1, mirrors/1, renew_member_id/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
--export([can_shrink_raft_cluster/0, record_members/2, deletion_key/1, register_projections/0, setting_aliases/1, sessions/1, global_counters/1, stream_counters/1]).
--export([write_ahead_log/0, quorum_dir/0, member_ids/1, member_dirs/1, restart_member/1, force_delete_member/1, recover_member/1, add_user/4, pending_acks/1, transfer_stream/2]).
+-export([members/0,
+         members_known_to/1,
+         running_members/0,
+         uses_khepri/0,
+         data_dir/0,
+         forget/2,
+         join/1]).
+-export([queues/0,
+         durable_queues/0, durable_queues/1,
+         member_brokers/1,
+         mirrors/1,
+         renew_member_id/1,
+         start_queue_process/1,
+         add_voter/3,
+         delete_stream_member/2]).
+-export([can_shrink_raft_cluster/0,
+         record_members/2,
+         deletion_key/1,
+         register_projections/0,
+         setting_aliases/1,
+         sessions/1,
+         global_counters/1,
+         stream_counters/1]).
+-export([write_ahead_log/0,
+         quorum_dir/0,
+         member_ids/1,
+         member_dirs/1,
+         restart_member/1,
+         force_delete_member/1,
+         recover_member/1,
+         add_user/4,
+         pending_acks/1,
+         transfer_stream/2]).
 
 
 %% Returns `New()`, or `Old()` if the broker lacks a function because it predates this series.
@@ -22,7 +51,8 @@ since(Series, Broker, New, Old) ->
 
 
 series(Broker) ->
-    {ok, [Major, Minor], _Rest} = io_lib:fread("~d.~d", erpc:call(Broker, rabbit_misc, version, [], 3000)),
+    {ok, [Major, Minor], _Rest} =
+        io_lib:fread("~d.~d", erpc:call(Broker, rabbit_misc, version, [], 3000)),
     {Major, Minor}.
 
 
@@ -56,7 +86,8 @@ running_members() ->
 %% Returns `null` if this version predates Khepri, or the broker can't tell.
 -spec uses_khepri() -> boolean() | null.
 uses_khepri() ->
-    mqctl_errors:or_null(fun() -> since({3, 13}, node(), fun rabbit_khepri:is_enabled/0, fun() -> null end) end).
+    mqctl_errors:or_null(
+      fun() -> since({3, 13}, node(), fun rabbit_khepri:is_enabled/0, fun() -> null end) end).
 
 
 -spec data_dir() -> file:filename().
@@ -82,7 +113,8 @@ forget(Broker, Peer) ->
     try
         erpc:call(Peer, rabbit_db_cluster, forget_member, [Broker, false], 60000)
     catch
-        error:{exception, undef, _} -> erpc:call(Peer, rabbit_mnesia, forget_cluster_node, [Broker, false], 60000)
+        error:{exception, undef, _} ->
+            erpc:call(Peer, rabbit_mnesia, forget_cluster_node, [Broker, false], 60000)
     end.
 
 
@@ -99,12 +131,16 @@ queues() ->
 
 -spec durable_queues() -> [tuple()].
 durable_queues() ->
-    since({3, 12}, node(), fun rabbit_db_queue:get_all_durable/0, fun() -> ets:tab2list(rabbit_durable_queue) end).
+    since({3, 12},
+          node(),
+          fun rabbit_db_queue:get_all_durable/0,
+          fun() -> ets:tab2list(rabbit_durable_queue) end).
 
 
 -spec durable_queues(module()) -> [tuple()].
 durable_queues(Type) ->
-    FromMnesia = fun() -> ets:match_object(rabbit_durable_queue, amqqueue:pattern_match_on_type(Type)) end,
+    FromMnesia =
+        fun() -> ets:match_object(rabbit_durable_queue, amqqueue:pattern_match_on_type(Type)) end,
     since({3, 12}, node(), fun() -> rabbit_db_queue:get_all_durable_by_type(Type) end, FromMnesia).
 
 
@@ -134,8 +170,10 @@ renew_member_id(Queue) ->
     case amqqueue:get_type_state(Queue) of
         #{nodes := Identifiers} = State when is_map(Identifiers) ->
             {Server, _} = amqqueue:get_pid(Queue),
-            Renewed = State#{nodes := Identifiers#{node() => ra:new_uid(atom_to_binary(Server, utf8))}},
-            rabbit_amqqueue:update(amqqueue:get_name(Queue), fun(Current) -> amqqueue:set_type_state(Current, Renewed) end);
+            Renewed =
+                State#{nodes := Identifiers#{node() => ra:new_uid(atom_to_binary(Server, utf8))}},
+            rabbit_amqqueue:update(amqqueue:get_name(Queue),
+                                   fun(Current) -> amqqueue:set_type_state(Current, Renewed) end);
         _ ->
             Queue
     end.
@@ -144,8 +182,14 @@ renew_member_id(Queue) ->
 %% Reduces the members in a quorum queue's record to these brokers.
 -spec record_members(tuple(), [node()]) -> term().
 record_members(Queue, Brokers) ->
-    Reduce = fun(Identifiers) when is_map(Identifiers) -> maps:with(Brokers, Identifiers); (_List) -> Brokers end,
-    Change = fun(Current) -> amqqueue:set_type_state(Current, maps:update_with(nodes, Reduce, amqqueue:get_type_state(Current))) end,
+    Reduce = fun(Identifiers) when is_map(Identifiers) -> maps:with(Brokers, Identifiers);
+                (_List) ->
+                     Brokers
+             end,
+    Change = fun(Current) ->
+                     amqqueue:set_type_state(
+                       Current, maps:update_with(nodes, Reduce, amqqueue:get_type_state(Current)))
+             end,
     Update = fun() -> rabbit_amqqueue:update(amqqueue:get_name(Queue), Change) end,
     case series(node()) >= {3, 12} of
         true -> Update();
@@ -197,12 +241,16 @@ delete_stream_member(Stream, Broker) ->
 %% In older versions, a stream elects a new leader only once the old one has stopped.
 -spec transfer_stream(tuple(), node()) -> term().
 transfer_stream(Stream, Successor) ->
-    since({3, 12}, node(), fun() -> rabbit_stream_queue:transfer_leadership(Stream, Successor) end, fun() -> ok end).
+    since({3, 12},
+          node(),
+          fun() -> rabbit_stream_queue:transfer_leadership(Stream, Successor) end,
+          fun() -> ok end).
 
 
 -spec can_shrink_raft_cluster() -> boolean().
 can_shrink_raft_cluster() ->
-    series(node()) >= {3, 12} orelse erlang:function_exported(ra_server_proc, force_shrink_members_to_current_member, 1).
+    series(node()) >= {3, 12} orelse
+    erlang:function_exported(ra_server_proc, force_shrink_members_to_current_member, 1).
 
 
 %% RabbitMQ 4.0 and 4.1 may register their projections only in a new store. All other versions do it
@@ -219,41 +267,63 @@ register_projections() ->
 %% A renamed setting keeps its old name as an alias, such as `channel_max` in RabbitMQ 4.3.
 -spec setting_aliases([tuple()]) -> [{Alias :: [string()], Name :: [string()]}].
 setting_aliases(Mappings) ->
-    Read = fun() -> [ {Alias, cuttlefish_mapping:variable(Mapping)} || Mapping <- Mappings, Alias <- cuttlefish_mapping:aliases(Mapping) ] end,
+    Read = fun() ->
+                   [ {Alias, cuttlefish_mapping:variable(Mapping)}
+                     || Mapping <- Mappings, Alias <- cuttlefish_mapping:aliases(Mapping) ]
+           end,
     since({4, 4}, node(), Read, fun() -> [] end).
 
 
-%% The sessions of an AMQP 1.0 connection, which can list them since 4.1. `info` has no timeout of its own.
-%% Don't use `rabbit_amqp_reader:info`: it crashes the connection in 4.3, and is gone in 4.4.
+%% The sessions of an AMQP 1.0 connection, which can list them since 4.1. `info` has no timeout of
+%% its own. Don't use `rabbit_amqp_reader:info`: it crashes the connection in 4.3, and is gone in
+%% 4.4.
 -spec sessions(pid()) -> [pid()].
 sessions(Connection) ->
     [ Session
       || series(node()) >= {4, 1},
-         {session_pids, Sessions} <- erpc:call(node(), rabbit_reader, info, [Connection, [session_pids]], 500),
+         {session_pids, Sessions} <- erpc:call(node(),
+                                               rabbit_reader,
+                                               info,
+                                               [Connection, [session_pids]],
+                                               500),
          Session <- Sessions ].
 
 
 %% Groups of message counters with their labels, which are a list before RabbitMQ 4.2.
 -spec global_counters(node()) -> [{map(), map()}].
 global_counters(Broker) ->
-    Groups = since({3, 9}, Broker, fun() -> erpc:call(Broker, rabbit_global_counters, overview, [], 2000) end, fun() -> channel_totals(Broker) end),
-    [ {maps:from_list(rabbit_data_coercion:to_proplist(Labels)), Values} || {Labels, Values} <- maps:to_list(Groups) ].
+    Groups = since({3, 9},
+                   Broker,
+                   fun() -> erpc:call(Broker, rabbit_global_counters, overview, [], 2000) end,
+                   fun() -> channel_totals(Broker) end),
+    [ {maps:from_list(rabbit_data_coercion:to_proplist(Labels)), Values}
+      || {Labels, Values} <- maps:to_list(Groups) ].
 
 
 %% RabbitMQ 3.8 counts only per channel, and forgets a channel soon after it closes.
 channel_totals(Broker) ->
-    Sum = fun(Table, Column) -> lists:sum(erpc:call(Broker, ets, select, [Table, [{'_', [], [{element, Column, '$_'}]}]], 2000)) end,
+    Sum = fun(Table, Column) ->
+                  lists:sum(erpc:call(Broker,
+                                      ets,
+                                      select,
+                                      [Table, [{'_', [], [{element, Column, '$_'}]}]],
+                                      2000))
+          end,
     Totals = #{
                messages_received_total => Sum(channel_exchange_metrics, 2),
                messages_unroutable_dropped_total => Sum(channel_exchange_metrics, 5),
-               messages_delivered_total => lists:sum([ Sum(channel_queue_metrics, Column) || Column <- [2, 3, 4, 5] ])
+               messages_delivered_total =>
+                   lists:sum([ Sum(channel_queue_metrics, Column) || Column <- [2, 3, 4, 5] ])
               },
     #{[{protocol, amqp091}] => Totals}.
 
 
 -spec stream_counters(node()) -> map().
 stream_counters(Broker) ->
-    since({3, 9}, Broker, fun() -> erpc:call(Broker, osiris_counters, overview, [], 3000) end, fun() -> #{} end).
+    since({3, 9},
+          Broker,
+          fun() -> erpc:call(Broker, osiris_counters, overview, [], 3000) end,
+          fun() -> #{} end).
 
 
 %% RabbitMQ 3.8 has a single Raft system, so its functions don't take the name of one.
@@ -294,8 +364,11 @@ member_ids(Names) ->
 -spec member_dirs(atom()) -> [file:filename()].
 member_dirs(Name) ->
     case has_raft_systems() of
-        true -> [ ra_env:server_data_dir(quorum_queues, Id) || Id <- [ra_directory:uid_of(quorum_queues, Name)], Id =/= undefined ];
-        false -> [ ra_env:server_data_dir(Id) || Id <- [ra_directory:uid_of(Name)], Id =/= undefined ]
+        true ->
+            [ ra_env:server_data_dir(quorum_queues, Id)
+              || Id <- [ra_directory:uid_of(quorum_queues, Name)], Id =/= undefined ];
+        false ->
+            [ ra_env:server_data_dir(Id) || Id <- [ra_directory:uid_of(Name)], Id =/= undefined ]
     end.
 
 
@@ -340,8 +413,11 @@ add_user(Name, Password, By, Tags) ->
 -spec pending_acks([tuple()]) -> [tuple()].
 pending_acks([{_, _, _, {_, _}} | _] = Deliveries) ->
     Queues = queues(),
-    Names = maps:from_list(lists:zip(lists:map(fun amqqueue:get_pid/1, Queues), lists:map(fun amqqueue:get_name/1, Queues))),
+    Names = maps:from_list(lists:zip(lists:map(fun amqqueue:get_pid/1, Queues),
+                                     lists:map(fun amqqueue:get_name/1, Queues))),
     Record = {{pending_ack, '$1', '$2', '$3', {map_get, '$4', {const, Names}}, '$5'}},
-    mqctl_columns:match(Deliveries, {{'$1', '$2', '$3', {'$4', '$5'}}, [{is_map_key, '$4', {const, Names}}], [Record]});
+    mqctl_columns:match(
+      Deliveries,
+      {{'$1', '$2', '$3', {'$4', '$5'}}, [{is_map_key, '$4', {const, Names}}], [Record]});
 pending_acks(Deliveries) ->
     Deliveries.

@@ -19,7 +19,8 @@ lock() ->
 -spec arm(binary(), number(), [{atom(), fun(() -> term())}]) -> ok.
 arm(Id, Seconds, Duties) ->
     lock(),
-    [ catch unregister(mqctl_watchdog) andalso exit(Old, kill) || Old <- [whereis(mqctl_watchdog)], is_pid(Old) ],
+    [ catch unregister(mqctl_watchdog) andalso
+            exit(Old, kill) || Old <- [whereis(mqctl_watchdog)], is_pid(Old) ],
     register(mqctl_watchdog, spawn(fun() -> wait(Id, round(Seconds * 1000), Duties) end)),
     ok.
 
@@ -53,7 +54,9 @@ wait(Id, Timeout, Duties) ->
             wait(Id, Timeout, Duties)
     after
         Timeout ->
-            logger:warning("mqctl stopped responding during backup ~ts; putting the broker back in service", [Id]),
+            logger:warning(
+              "mqctl stopped responding during backup ~ts; putting the broker back in service",
+              [Id]),
             take_over(Duties, erlang:monotonic_time(second) + 3600)
     end.
 

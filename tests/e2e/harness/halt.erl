@@ -1,4 +1,5 @@
-%% Ends the Erlang VMs in `Pods` at the same moment, like a power failure. A broker evaluates the body of `run`.
+%% Ends the Erlang VMs in `Pods` at the same moment, like a power failure. A broker evaluates the
+%% body of `run`.
 -module(halt).
 
 -export([run/1]).
@@ -6,16 +7,19 @@
 
 -spec run([string()]) -> no_return().
 run(Pods) ->
-    IsChosen = fun(Node) ->
-                       lists:any(fun(Pod) -> lists:prefix("rabbit@" ++ Pod ++ ".", atom_to_list(Node)) end, Pods)
-               end,
+    IsChosen =
+        fun(Node) ->
+                lists:any(fun(Pod) -> lists:prefix("rabbit@" ++ Pod ++ ".", atom_to_list(Node)) end,
+                          Pods)
+        end,
     Chosen = lists:filter(IsChosen, [node() | nodes()]),
 
-    %% Mnesia keeps its last transactions in memory for some seconds. With Khepri this call fails, and is not needed.
+    %% Mnesia keeps its last transactions in memory for some seconds. With Khepri this call fails,
+    %% and is not needed.
     rpc:multicall(Chosen, mnesia, sync_log, [], 10000),
 
-    %% Each VM stands still before it ends, so that even on a busy machine none lives to see another go. This one waits until
-    %% it has told the others.
+    %% Each VM stands still before it ends, so that even on a busy machine none lives to see another
+    %% go. This one waits until it has told the others.
     Halt = fun(Delay) ->
                    fun() ->
                            timer:sleep(Delay),

@@ -1,4 +1,5 @@
-%% Puts numbered, persistent messages into a queue of RabbitMQ 4. Through a forwarded port, so many would take minutes.
+%% Puts numbered, persistent messages into a queue of RabbitMQ 4. Through a forwarded port, so many
+%% would take minutes.
 -module(fill).
 
 -export([run/1]).
@@ -9,7 +10,11 @@ run({Name, Count}) ->
     Exchange = rabbit_misc:r(<<"/">>, exchange, <<>>),
     Properties = rabbit_basic:properties([{delivery_mode, 2}]),
     Send = fun(Number) ->
-                   {ok, Message} = mc_amqpl:message(Exchange, <<"key">>, rabbit_basic:build_content(Properties, integer_to_binary(Number))),
+                   {ok, Message} =
+                       mc_amqpl:message(Exchange,
+                                        <<"key">>,
+                                        rabbit_basic:build_content(Properties,
+                                                                   integer_to_binary(Number))),
                    rabbit_queue_type:deliver([Queue], Message, #{}, stateless)
            end,
     lists:foreach(Send, lists:seq(0, Count - 1)).

@@ -17,7 +17,13 @@
 main([Base, Broker | Peers]) ->
     register(peer_check, self()),
     Deadline = erlang:monotonic_time(second) + ?TIMEOUT_SECONDS,
-    Decide = fun() -> peer_check ! decide(Base, list_to_atom(Broker), [ list_to_atom(Peer) || Peer <- Peers ], Deadline) end,
+    Decide = fun() ->
+                     peer_check !
+                         decide(Base,
+                                list_to_atom(Broker),
+                                [ list_to_atom(Peer) || Peer <- Peers ],
+                                Deadline)
+             end,
     spawn_link(Decide),
 
     %% The verdict can also come from a peer's own check.
@@ -35,8 +41,9 @@ main([Base, Broker | Peers]) ->
     end.
 
 
-%% A new broker joins the oldest one that it can reach, which may be itself. If they all started at once, two of them could each form a
-%% cluster. So the others only start once they can reach the first.
+%% A new broker joins the oldest one that it can reach, which may be itself. If they all started at
+%% once, two of them could each form a cluster. So the others only start once they can reach the
+%% first.
 %% Source: rabbitmq-server, `rabbit_peer_discovery`.
 wait_for_first(First, Deadline) ->
     case net_kernel:connect_node(First) =:= true orelse erlang:monotonic_time(second) > Deadline of
@@ -60,7 +67,8 @@ decide(Base, Broker, Peers, Deadline) ->
         {_, _, [blank]} ->
             %% This is a fresh install. Tell the waiting peers, because this pod won't respond again
             %% until its broker is up.
-            rpc:multicall([ check_of(Peer) || Peer <- Peers ], erlang, send, [peer_check, all_blank], 2000),
+            rpc:multicall(
+              [ check_of(Peer) || Peer <- Peers ], erlang, send, [peer_check, all_blank], 2000),
             all_blank;
         _ when IsLate ->
             unknown;
@@ -77,7 +85,8 @@ ask(Base, Broker, Peer) ->
         true ->
             IsRunning = call(Peer, rabbit, is_running, []),
             %% RabbitMQ writes this file on every boot, after joining its cluster.
-            HasBooted = call(Peer, filelib, is_file, [filename:join([Base, Peer, "rabbit_serial"])]),
+            HasBooted =
+                call(Peer, filelib, is_file, [filename:join([Base, Peer, "rabbit_serial"])]),
             Members = members(Peer),
             case lists:member(Broker, Members) of
                 true -> member;

@@ -21,11 +21,12 @@ run(Limit) ->
     Told = fun() -> file:read_file("/mqctl/pod/stopping") =:= {ok, <<"true">>} end,
 
     %% Peers that are running and not about to stop.
-    Staying = fun() ->
-                      Peers = rabbit_nodes:all_running() -- [node()],
-                      Flags = erpc:multicall(Peers, persistent_term, get, [mqctl_stopping, false], 2000),
-                      [ Peer || {Peer, {ok, false}} <- lists:zip(Peers, Flags) ]
-              end,
+    Staying =
+        fun() ->
+                Peers = rabbit_nodes:all_running() -- [node()],
+                Flags = erpc:multicall(Peers, persistent_term, get, [mqctl_stopping, false], 2000),
+                [ Peer || {Peer, {ok, false}} <- lists:zip(Peers, Flags) ]
+        end,
 
     %% True if no quorum queue, stream or other Raft component needs this broker for its majority.
     IsSafeToStop = fun() -> rabbit_upgrade_preparation:await_online_quorum_plus_one(1000) end,
@@ -35,13 +36,19 @@ run(Limit) ->
     %% queues.
     IsShort = fun(Queue) ->
                       Arguments = amqqueue:get_arguments(Queue),
-                      Sizes = [ Size || {Key, _, Size} <- Arguments, lists:member(Key, [<<"x-quorum-initial-group-size">>, <<"x-initial-cluster-size">>]) ],
+                      Sizes = [ Size
+                                || {Key, _, Size} <- Arguments,
+                                   lists:member(Key,
+                                                [<<"x-quorum-initial-group-size">>,
+                                                 <<"x-initial-cluster-size">>]) ],
                       hd(Sizes ++ [application:get_env(rabbit, quorum_cluster_size, 3)]) >= 3
               end,
-    HasShortQueue = fun() ->
-                            Critical = [ catch Type:list_with_minimum_quorum() || Type <- [rabbit_quorum_queue, rabbit_stream_queue] ],
-                            lists:any(IsShort, lists:append([ Queues || Queues <- Critical, is_list(Queues) ]))
-                    end,
+    HasShortQueue =
+        fun() ->
+                Critical = [ catch Type:list_with_minimum_quorum()
+                             || Type <- [rabbit_quorum_queue, rabbit_stream_queue] ],
+                lists:any(IsShort, lists:append([ Queues || Queues <- Critical, is_list(Queues) ]))
+        end,
 
     Verdict = fun() ->
                       Members = length(rabbit_nodes:all()),
@@ -70,7 +77,8 @@ run(Limit) ->
                    case {Verdict(), Elapsed()} of
                        {critical, Ms} when Ms < Limit * 1000 -> timer:sleep(500), Wait();
                        %% Brokers that are deleted together would wait for each other.
-                       {others_stop_too, Ms} when Ms < Limit * 1000, Ms < 60000 -> timer:sleep(500), Wait();
+                       {others_stop_too,
+                        Ms} when Ms < Limit * 1000, Ms < 60000 -> timer:sleep(500), Wait();
                        {settling, Ms} when Ms < Settled -> timer:sleep(500), Wait();
                        {Reason, Ms} ->
                            logger:notice("pre-stop: ~ts after ~b ms", [Reason, Ms]),
@@ -80,19 +88,24 @@ run(Limit) ->
 
     %% Moves quorum queue leaders to the remaining brokers, so clients don't have to wait for an
     %% election.
-    MoveLeaders = fun MoveLeaders() ->
-                          Stay = Staying(),
-                          Moves = [ catch ra:transfer_leadership(Leader, lists:nth(rand:uniform(length(Others)), Others))
-                                    || Queue <- rabbit_amqqueue:list_by_type(rabbit_quorum_queue),
-                                       {Name, _} <- [amqqueue:get_pid(Queue)],
-                                       {ok, Members, {_, Node} = Leader} <- [ra:members({Name, node()})],
-                                       Node =:= node(),
-                                       [_ | _] = Others <- [[ Member || {_, Peer} = Member <- Members, lists:member(Peer, Stay) ]] ],
-                          case Moves of
-                              [] -> logger:notice("pre-stop: queue leaders moved after ~b ms", [Elapsed()]);
-                              _ -> timer:sleep(200), MoveLeaders()
-                          end
-                  end,
+    MoveLeaders =
+        fun MoveLeaders() ->
+                Stay = Staying(),
+                Moves =
+                    [ catch ra:transfer_leadership(Leader,
+                                                   lists:nth(rand:uniform(length(Others)), Others))
+                      || Queue <- rabbit_amqqueue:list_by_type(rabbit_quorum_queue),
+                         {Name, _} <- [amqqueue:get_pid(Queue)],
+                         {ok, Members, {_, Node} = Leader} <- [ra:members({Name, node()})],
+                         Node =:= node(),
+                         [_ | _] = Others <- [[ Member
+                                                || {_, Peer} = Member <- Members,
+                                                   lists:member(Peer, Stay) ]] ],
+                case Moves of
+                    [] -> logger:notice("pre-stop: queue leaders moved after ~b ms", [Elapsed()]);
+                    _ -> timer:sleep(200), MoveLeaders()
+                end
+        end,
 
     case rabbit:is_running() andalso Wait() of
         false -> not_running;

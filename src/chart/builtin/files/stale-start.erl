@@ -38,8 +38,9 @@ main([Dir, Name, Gate]) ->
             ok;
         false ->
             %% mqctl recognizes both messages.
-            io:format("start-gate: waiting for a peer to serve clients, so that stale metadata can't win; "
-                      "if none does, run `mqctl recover`~n"),
+            io:format(
+              "start-gate: waiting for a peer to serve clients, so that stale metadata can't win; "
+              "if none does, run `mqctl recover`~n"),
             start_distribution(Name),
             io:format("start-gate: starting, because ~ts~n", [wait(Dir, Gate, Broker, History)])
     end.
@@ -51,7 +52,8 @@ standing(Broker, #{members := Members, running := Running, events := Events}) ->
     Stopped = stopped(Events),
 
     %% Brokers that crash together may still see each other go. That's harmless if nothing changed.
-    SinceItLeft = lists:dropwhile(fun(Event) -> Event =/= {down, Lowest} andalso Event =/= gap end, Events),
+    SinceItLeft = lists:dropwhile(fun(Event) -> Event =/= {down, Lowest} andalso Event =/= gap end,
+                                  Events),
     HasMissedChanges = lists:member(change, SinceItLeft) orelse lists:member(gap, SinceItLeft),
 
     %% Mnesia logs a peer's return before the peer has copied anything. A broker that is missing
@@ -82,7 +84,8 @@ is_safe_peer(Broker, #{members := Members, events := Events}, {Peer, State}) ->
     SawItStop = lists:member(Peer, stopped(Events)),
     case State of
         {serving, Running, _} when 2 * length(Running) > length(Members) -> true;
-        {serving, _, Stopped} when is_list(Stopped) -> not (SawItStop andalso lists:member(Broker, Stopped));
+        {serving, _, Stopped} when is_list(Stopped) ->
+            not (SawItStop andalso lists:member(Broker, Stopped));
         %% Under `pause_minority`, the last broker only resumes once enough of the others are up.
         {paused, Stopped} -> not SawItStop andalso Members -- [Peer | Stopped] =:= [];
         _ -> false
@@ -97,7 +100,8 @@ stopped(Events) ->
 
 %% Returns the reason why the broker may start.
 wait(Dir, Gate, Broker, #{members := Members} = History) ->
-    IsForced = file:read_file(Gate) =:= {ok, <<"open\n">>} orelse filelib:is_file(filename:join(Dir, "force_load")),
+    IsForced = file:read_file(Gate) =:= {ok, <<"open\n">>} orelse
+        filelib:is_file(filename:join(Dir, "force_load")),
     IsSafe = fun(Peer) -> is_safe_peer(Broker, History, {Peer, state_of(Peer)}) end,
 
     case IsForced orelse lists:search(IsSafe, Members -- [Broker]) of
@@ -115,7 +119,8 @@ wait(Dir, Gate, Broker, #{members := Members} = History) ->
 state_of(Peer) ->
     case call(Peer, rabbit, is_running, []) of
         true ->
-            {serving, call(Peer, rabbit_nodes, all_running, []), call(Peer, mnesia_recover, get_mnesia_downs, [])};
+            {serving, call(Peer, rabbit_nodes, all_running, []),
+                      call(Peer, mnesia_recover, get_mnesia_downs, [])};
         false ->
             IsPaused = is_pid(call(Peer, erlang, whereis, [rabbit_outside_app_process])),
             case IsPaused andalso call(Peer, application, get_env, [mnesia, dir]) of

@@ -9,7 +9,8 @@
 run() ->
     [Port | Hosts] = init:get_plain_arguments(),
     {ok, _} = application:ensure_all_started(ssl),
-    {Transport, Options} = case Port of "5672" -> {gen_tcp, []}; _ -> {ssl, [{verify, verify_none}]} end,
+    {Transport, Options} =
+        case Port of "5672" -> {gen_tcp, []}; _ -> {ssl, [{verify, verify_none}]} end,
     {ok, User} = file:read_file("/mqctl/credentials/username"),
     {ok, Password} = file:read_file("/mqctl/credentials/password"),
     Plain = <<0, User/binary, 0, Password/binary>>,
@@ -17,11 +18,15 @@ run() ->
 
     LogIn = fun(Host) ->
                     Family = case inet:getaddr(Host, inet) of {ok, _} -> inet; _ -> inet6 end,
-                    {ok, Socket} = Transport:connect(Host, list_to_integer(Port), [binary, Family, {active, false} | Options], 5000),
+                    {ok, Socket} = Transport:connect(Host,
+                                                     list_to_integer(Port),
+                                                     [binary, Family, {active, false} | Options],
+                                                     5000),
                     ok = Transport:send(Socket, <<"AMQP", 0, 0, 9, 1>>),
                     {ok, <<1, 0:16, Size:32>>} = Transport:recv(Socket, 7, 10000),
                     {ok, _Start} = Transport:recv(Socket, Size + 1, 10000),
-                    ok = Transport:send(Socket, <<1, 0:16, (byte_size(StartOk)):32, StartOk/binary, 206>>),
+                    ok = Transport:send(Socket,
+                                        <<1, 0:16, (byte_size(StartOk)):32, StartOk/binary, 206>>),
                     case Transport:recv(Socket, 11, 10000) of
                         {ok, <<_:7/binary, 10:16, 30:16>>} -> logged_in;  %% connection.tune
                         _ -> login_refused
