@@ -94,7 +94,11 @@ struct KnownFailure {
     #[serde(flatten)]
     fix: Fix,
     risk: &'static Risk,
-    source: &'static str,
+    /// Where the message appears, or the version that was seen to print it.
+    source: Option<&'static str>,
+    /// Background on the problem, which may not contain the message.
+    #[serde(rename = "furtherReading")]
+    further_reading: Option<&'static str>,
 }
 
 impl KnownFailure {
@@ -117,7 +121,8 @@ impl KnownFailure {
             possible_causes: message.possible_causes.clone(),
             fix: found.fix(&Subject::UNKNOWN),
             risk: &message.risk,
-            source: &message.source,
+            source: message.source.as_deref(),
+            further_reading: message.further_reading.as_deref(),
         }
     }
 }

@@ -31,7 +31,7 @@
     - 'is forbidden: User .*cannot'
   fix: ask an administrator for the permission in the error message
   risk: none
-  source: Kubernetes documentation, Authorization
+  further_reading: Kubernetes documentation, Authorization
   example: 'pods is forbidden: User "ann" cannot list resource "pods" in API group ""'
 
 - cause: the API server rejected your credentials
@@ -41,7 +41,7 @@
     - You must be logged in to the server
   fix: log in to the cluster again
   risk: none
-  source: Kubernetes documentation, Troubleshooting kubectl
+  further_reading: Kubernetes documentation, Troubleshooting kubectl
   example: 'error: You must be logged in to the server (Unauthorized)'
 
 - cause: the chart's Role grants a permission that you don't have yourself
@@ -51,7 +51,7 @@
     - is attempting to grant RBAC permissions not currently held
   fix: ask an administrator for the permissions in the error message
   risk: none
-  source: operate-first/support issue 266
+  further_reading: operate-first/support issue 266
   example: 'roles.rbac.authorization.k8s.io "q-endpoint-reader" is forbidden: user "ann" (groups=["system:authenticated"]) is attempting to grant RBAC permissions not currently held'
 
 - cause: the namespace is being deleted
@@ -72,7 +72,7 @@
     - failed quota
   fix: set or lower the resources named in the error, or ask for a larger quota
   risk: none
-  source: Kubernetes documentation, Resource Quotas
+  further_reading: Kubernetes documentation, Resource Quotas
   example: 'pods "q-0" is forbidden: exceeded quota: small, requested: limits.cpu=2'
 
 - cause: no OpenShift security context constraint allows the pod
@@ -82,7 +82,7 @@
     - unable to validate against any security context constraint
   fix: remove the fields listed in the error, usually `runAsUser` and `fsGroup`
   risk: none
-  source: rabbitmq/cluster-operator issues 1135, 1692
+  further_reading: rabbitmq/cluster-operator issues 1135, 1692
   example: 'pods "q-0" is forbidden: unable to validate against any security context constraint: [provider "anyuid": Forbidden: not usable by user or serviceaccount]'
 
 - cause: a policy rejected an object
@@ -93,7 +93,7 @@
     - admission webhook.*denied
   fix: change the field mentioned in the error
   risk: none
-  source: Kubernetes documentation, Pod Security Admission
+  further_reading: Kubernetes documentation, Pod Security Admission
   example: 'pods "q-0" is forbidden: violates PodSecurity "restricted:latest": runAsUser=0'
 
 - cause: Helm cannot change the release in its current state
@@ -108,7 +108,7 @@
   run: mqctl abandon {name}
   remark: only if no other Helm command is running
   risk: a rollback may restart pods
-  source: helm/helm issues 4558, 7476
+  further_reading: helm/helm issues 4558, 7476
   example: 'Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress'
 
 - cause: a Helm release with this name already exists
@@ -128,7 +128,7 @@
     - no matches for kind \W+RabbitmqCluster
   fix: install the operator
   risk: none
-  source: RabbitMQ documentation, Installing the Cluster Operator
+  further_reading: RabbitMQ documentation, Installing the Cluster Operator
   example: no matches for kind "RabbitmqCluster" in version "rabbitmq.com/v1beta1"
 
 - cause: the chart cannot find the existing password or Erlang cookie
@@ -138,7 +138,7 @@
     - PASSWORDS ERROR
   run: mqctl plan {name}
   risk: none; but the brokers would refuse a new password
-  source: bitnami/charts issues 4939, 7079
+  further_reading: bitnami/charts issues 4939, 7079
   example: 'PASSWORDS ERROR: You must provide your current passwords when upgrading the release.'
 
 - cause: the Helm release record uses a removed Kubernetes API
@@ -158,7 +158,7 @@
     - invalid ownership metadata
   run: mqctl plan {name}
   risk: none; but deleting a Secret also deletes the Erlang cookie in it
-  source: helm/charts issue 8510
+  further_reading: helm/charts issue 8510
   example: 'Service "q" exists and cannot be imported into the current release: invalid ownership metadata'
 
 - cause: the change affects an immutable StatefulSet field
@@ -168,7 +168,7 @@
     - updates to statefulset spec for fields other than
   run: mqctl upgrade {name} --recreate-statefulset
   risk: none
-  source: helm/charts issues 6885, 7070
+  further_reading: helm/charts issues 6885, 7070
   example: 'spec: Forbidden: updates to statefulset spec for fields other than ''replicas'' and ''template'' are forbidden'
 
 - cause: the chart rejects non-Bitnami images
@@ -178,7 +178,7 @@
     - Original containers have been substituted
   fix: set `global.security.allowInsecureImages` to true in the chart values
   risk: none
-  source: bitnami/charts issue 30850
+  further_reading: bitnami/charts issue 30850
   example: 'ERROR: Original containers have been substituted for unrecognized ones.'
 
 - cause: a disruption budget is blocking an eviction
@@ -191,7 +191,7 @@
     - would violate the pod's disruption budget
   run: mqctl doctor {name}
   risk: none; but without the budget, queues may lose their majority
-  source: rabbitmq/cluster-operator issues 18, 512
+  further_reading: rabbitmq/cluster-operator issues 18, 512
   example: Cannot evict pod as it would violate the pod's disruption budget.
 
 - cause: the StorageClass does not exist
@@ -201,7 +201,7 @@
     - storageclass.storage.k8s.io ".*" not found
   run: kubectl get storageclasses
   risk: none
-  source: Kubernetes documentation, Storage Classes
+  further_reading: Kubernetes documentation, Storage Classes
   example: storageclass.storage.k8s.io "fast" not found
 
 - cause: the volume cannot be expanded
@@ -226,7 +226,7 @@
   run: mqctl doctor {name}
   remark: finds a StorageClass for it
   risk: none
-  source: bitnami/charts issues 2306, 4827
+  further_reading: bitnami/charts issues 2306, 4827
   example: no persistent volumes available for this claim and no storage class is set
 
 - cause: a volume claim is waiting for the provisioner {key}
@@ -410,7 +410,7 @@
   fix: if it's out of space, free up space in the storage backend, or delete the pending claim and use a smaller `storage.size`
   computed: edit
   risk: none
-  source: kubernetes-csi/external-provisioner pull request 675; kadalu/kadalu issue 1066
+  further_reading: kubernetes-csi/external-provisioner pull request 675; kadalu/kadalu issue 1066
   example: 'failed to provision volume with StorageClass "fast": rpc error: code = ResourceExhausted'
 
 - cause: the registry is rate-limiting image pulls
@@ -423,7 +423,7 @@
   fix: host the image in your own registry, or add a pull Secret
   computed: edit
   risk: none
-  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  further_reading: containerd, `remotes/docker`; Kubernetes documentation, Images
   example: 'Failed to pull image "rabbitmq:4": 429 Too Many Requests'
 
 - cause: the image is not available for the node's architecture
@@ -497,7 +497,7 @@
     - no space left on device
   fix: delete unused images on the node, or expand its disk
   risk: none
-  source: Linux, `ENOSPC`, in the container runtime
+  further_reading: Linux, `ENOSPC`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": write /var/lib/containerd/data: no space left on device'
 
 - cause: the registry denied access to the image
@@ -512,7 +512,8 @@
   fix: if the image is private, add a pull Secret
   computed: pull-secret
   risk: none
-  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  source: containerd, `remotes/docker`
+  further_reading: Kubernetes documentation, Images
   example: 'Failed to pull image "rabbitmq:4": unexpected status from HEAD request to https://hub.example.com/v2/rabbitmq/manifests/4: 401 Unauthorized'
 
 - cause: the image cannot be pulled
@@ -543,7 +544,7 @@
   fix: raise the probe's `timeoutSeconds`, or use a TCP probe on the AMQP port
   computed: longer-timeout
   risk: none
-  source: RabbitMQ documentation, Monitoring, "Health Checks as Readiness Probes"
+  further_reading: RabbitMQ documentation, Monitoring, "Health Checks as Readiness Probes"
   example: 'Readiness probe failed: command timed out: "rabbitmq-diagnostics -q check_running" timed out after 1s'
 
 - cause: the broker rejects the probe's password
@@ -570,7 +571,7 @@
   fix: use a TCP probe on the AMQP port
   computed: simpler-probe
   risk: none
-  source: RabbitMQ documentation, Management Plugin, "Path Prefix"
+  further_reading: RabbitMQ documentation, Management Plugin, "Path Prefix"
   example: 'Readiness probe failed: HTTP probe failed with statuscode: 404'
 
 - cause: the probe uses a command that this image doesn't have
@@ -581,7 +582,7 @@
   fix: use a TCP probe on the AMQP port
   computed: simpler-probe
   risk: none
-  source: RabbitMQ documentation, Monitoring, "Health Checks as Readiness Probes"
+  further_reading: RabbitMQ documentation, Monitoring, "Health Checks as Readiness Probes"
   example: 'Readiness probe failed: sh: 1: curl: not found'
 
 - cause: Kubernetes cannot verify that it runs as a non-root user
@@ -603,7 +604,7 @@
   fix: restore the Secret
   computed: restore-secret
   risk: none
-  source: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/secret`
+  further_reading: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/secret`
   example: 'Error: secret "q-rabbitmq" not found'
 
 - cause: a mounted Secret is missing a key
@@ -636,7 +637,7 @@
   fix: reapply the release
   computed: reapply
   risk: none
-  source: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/configmap`
+  further_reading: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/configmap`
   example: 'MountVolume.SetUp failed for volume "conf" : configmap "q" not found'
 
 - cause: its volume is still attached to another node
@@ -648,7 +649,8 @@
   fix: detach it from that node
   computed: detach-volume
   risk: none
-  source: Kubernetes, `pkg/controller/volume/attachdetach`; kubernetes/kubernetes pull request 138837
+  source: Kubernetes, `pkg/controller/volume/attachdetach`
+  further_reading: kubernetes/kubernetes pull request 138837
   example: Multi-Attach error for volume "pvc-1" Volume is already exclusively attached to one node
 
 - cause: the file system on its volume is damaged
@@ -659,7 +661,7 @@
     - UNEXPECTED INCONSISTENCY
   fix: take a volume snapshot, then run `fsck` on its node
   risk: '`fsck` may remove damaged files'
-  source: kubernetes/kubernetes issue 94970; longhorn/longhorn issue 2644
+  further_reading: kubernetes/kubernetes issue 94970; longhorn/longhorn issue 2644
   example: 'MountVolume.MountDevice failed for volume "pvc-1" : ''fsck'' found errors on device /dev/sdb but could not correct them'
 
 - cause: the storage driver {key} is not registered on its node
@@ -670,7 +672,7 @@
   run: kubectl get pods --all-namespaces --field-selector spec.nodeName={node}
   remark: shows whether the driver is running there
   risk: none
-  source: kubernetes-sigs/aws-efs-csi-driver issue 180; ceph/ceph-csi issue 710
+  further_reading: kubernetes-sigs/aws-efs-csi-driver issue 180; ceph/ceph-csi issue 710
   example: 'MountVolume.MountDevice failed for volume "pvc-1" : driver name rbd.csi.ceph.com not found in the list of registered CSI drivers'
 
 - cause: mounting its volumes timed out
@@ -716,7 +718,8 @@
   fix: if the image doesn't match the chart, use an `image` built for this chart
   computed: edit
   risk: none
-  source: containerd, `cmd/containerd-shim-runc-v2`; opencontainers/runc issue 4713; containers/crun issue 1664
+  source: containerd, `cmd/containerd-shim-runc-v2`
+  further_reading: opencontainers/runc issue 4713; containers/crun issue 1664
   example: 'exec: "bash": executable file not found in $PATH'
 
 - cause: its volume cannot be mounted
@@ -738,7 +741,7 @@
   fix: free up {resource} on the node
   run: kubectl delete pod {pod}
   risk: none
-  source: kubernetes/kubernetes issue 91600
+  further_reading: kubernetes/kubernetes issue 91600
   example: 'The node was low on resource: ephemeral-storage. Threshold quantity: 1Gi, available: 777784Ki.'
 
 - cause: its node didn't have enough {resource} and rejected it
@@ -749,7 +752,7 @@
   run: kubectl delete pod {pod}
   remark: reschedules the pod
   risk: none
-  source: kubernetes/kubernetes issue 70618
+  further_reading: kubernetes/kubernetes issue 70618
   example: 'Node didn''t have enough resource: ephemeral-storage, requested: 10485760, used: 0, capacity: 0'
 
 - cause: a node has run out of inotify instances or file descriptors
@@ -759,7 +762,7 @@
     - failed to create fsnotify watcher
   fix: raise `fs.inotify.max_user_instances` on the node
   risk: none
-  source: k0sproject/k0s issue 8113
+  further_reading: k0sproject/k0s issue 8113
   example: 'failed to create fsnotify watcher: too many open files'
 
 - cause: ran out of memory, and the kernel killed a process
@@ -833,7 +836,7 @@
     - '[Oo]ut of memory: Kill(ed)? process|invoked oom-killer|oom-kill:constraint|oom_reaper: reaped'
   run: mqctl doctor {name}
   risk: unconfirmed messages are lost each time
-  source: Kubernetes documentation, Resource Management; Linux, `mm/oom_kill.c`
+  further_reading: Kubernetes documentation, Resource Management; Linux, `mm/oom_kill.c`
   example: 'Reason: OOMKilled'
 
 - cause: the {probe} probe is restarting the broker

@@ -79,7 +79,10 @@ pub struct KnownMessage {
     /// The codes of other findings that describe the same event, and know more about it.
     #[serde(default, deserialize_with = "codes")]
     pub(crate) explained_by: Vec<ErrorCode>,
-    pub source: String,
+    /// Where the message appears, or the version that was seen to print it.
+    pub source: Option<String>,
+    /// Background on the problem, which may not contain the message.
+    pub further_reading: Option<String>,
     pub example: String,
     #[serde(skip)]
     compiled: OnceLock<Regex>,

@@ -20,7 +20,7 @@
   fix: look for the rejected setting just above `BOOT FAILED` in the log
   run: mqctl doctor {name}
   risk: none
-  source: bitnami/containers issue 50258
+  further_reading: bitnami/containers issue 50258
   example: 'Error during startup: {error,failed_to_prepare_configuration}'
 
 - cause: the Raft log of a quorum queue or the metadata store is damaged
@@ -34,7 +34,7 @@
   run: mqctl doctor {name}
   remark: identifies the file
   risk: none; but deleting the file or the volume loses messages
-  source: rabbitmq-server issue 2816; rabbitmq/ra issues 170, 175
+  further_reading: rabbitmq-server issue 2816; rabbitmq/ra issues 170, 175
   example: '{failed_to_start_child,ra_log_wal,wal_checksum_validation_failure}'
 
 - cause: a process has too many open files
@@ -49,7 +49,7 @@
     - Please increase max open file handles limit
   run: mqctl doctor {name}
   risk: none
-  source: rabbitmq-server issue 1670; docker-library/rabbitmq issue 752
+  further_reading: rabbitmq-server issue 1670; docker-library/rabbitmq issue 752
   example: '{error,emfile}'
 
 - cause: the Erlang VM has reached one of its limits
@@ -63,7 +63,7 @@
     - \bsystem_limit\b|Too many processes|no more index entries in atom_tab
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Runtime Tuning
+  further_reading: RabbitMQ documentation, Runtime Tuning
   example: '{error,system_limit}'
 
 - cause: the Erlang VM cannot create a thread
@@ -77,7 +77,7 @@
     - Failed to create [a-z ]*thread
   run: mqctl doctor {name}
   risk: none
-  source: docker-library/rabbitmq issues 595, 650
+  further_reading: docker-library/rabbitmq issues 595, 650
   example: Failed to create poll thread
 
 - cause: reading or writing a file failed with an I/O error
@@ -91,7 +91,7 @@
     - \{error,\s*(eio|estale)\}|Input/output error|Stale file handle
   run: mqctl doctor {name}
   risk: none
-  source: Erlang/OTP, `file`
+  further_reading: Erlang/OTP, `file`
   example: '{error,eio}'
 
 - cause: a process was denied access to a file or port
@@ -107,7 +107,7 @@
     - '/.*: ([Pp]ermission denied|Operation not permitted)'
   run: mqctl doctor {name}
   risk: none
-  source: Erlang/OTP, `file`
+  further_reading: Erlang/OTP, `file`
   example: 'sh: /etc/rabbitmq/enabled_plugins: Permission denied'
 
 - cause: a broker cannot create a file or directory
@@ -137,7 +137,7 @@
     - failed_to_start_child,\s*ra_log_|\{ra_log_wal,\s*recover|pre_init failed in system
   run: mqctl doctor {name}
   risk: none; but deleting the file or the volume loses messages
-  source: rabbitmq-server issues 11789, 14392; rabbitmq/ra issue 170
+  further_reading: rabbitmq-server issues 11789, 14392; rabbitmq/ra issue 170
   example: '{failed_to_start_child,ra_log_wal,function_clause}'
 
 - cause: one side uses long node names and the other uses short ones
@@ -162,7 +162,7 @@
   fix: check that the pod can resolve its own hostname and reach epmd on port 4369
   run: mqctl doctor {name}
   risk: none
-  source: docker-library/rabbitmq issue 628; rabbitmq-server issue 5475
+  further_reading: docker-library/rabbitmq issue 628; rabbitmq-server issue 5475
   example: '{failed_to_start_child,net_kernel,{''EXIT'',nodistribution}}'
 
 - cause: a broker crashed or failed to boot; the reason is usually earlier in its log
@@ -181,7 +181,8 @@
   run: mqctl doctor {name}
   remark: searches the whole log
   risk: none; don't delete the volume to make the broker start
-  source: bitnami/charts issue 5564; rabbitmq-server, `rabbit_prelaunch_errors`
+  source: rabbitmq-server, `rabbit_prelaunch_errors`
+  further_reading: bitnami/charts issue 5564
   example: 'Crash dump is being written to: erl_crash.dump...done'
 
 - cause: a new broker could not join its peers
@@ -227,7 +228,7 @@
   run: mqctl doctor {name}
   remark: shows which of the two it was
   risk: unconfirmed messages are lost each time
-  source: Kubernetes documentation, Assign Memory Resources to Containers and Pods
+  further_reading: Kubernetes documentation, Assign Memory Resources to Containers and Pods
   example: 'Exit Code:    137'
 
 - cause: an init container is failing or stuck, so the broker hasn't started
@@ -262,7 +263,7 @@
     - ephemeral local storage usage exceeds
   run: mqctl doctor {name}
   risk: if the broker had no persistent volume, its data is lost
-  source: Kubernetes documentation, Node-pressure Eviction
+  further_reading: Kubernetes documentation, Node-pressure Eviction
   example: mq-0   0/1   Evicted   0   3d
 
 - cause: a container keeps failing, and Kubernetes waits longer before each restart
@@ -277,7 +278,7 @@
   run: mqctl doctor {name}
   remark: reads the log of the last crash
   risk: none; don't delete the volume to make the broker start
-  source: helm/charts issue 7226; Kubernetes documentation, Pod Lifecycle
+  further_reading: helm/charts issue 7226; Kubernetes documentation, Pod Lifecycle
   example: CrashLoopBackOff
 
 - cause: the Erlang VM is up, but RabbitMQ is still booting or has been stopped
@@ -291,7 +292,8 @@
   run: mqctl doctor {name}
   remark: shows what the broker is waiting for
   risk: none; but resetting the broker or forcing a boot loses data
-  source: bitnami/charts issue 5564; rabbitmq-server, `rabbitmq_cli`
+  source: rabbitmq-server, `rabbitmq_cli`
+  further_reading: bitnami/charts issue 5564
   example: 'Error: this command requires the ''rabbit'' app to be running on the target node.'
 
 - cause: a RabbitMQ command cannot reach the broker
@@ -310,7 +312,7 @@
     - Failed to connect and authenticate to \S+@
   run: mqctl doctor {name}
   risk: none
-  source: bitnami/bitnami-docker-rabbitmq issues 98, 158
+  further_reading: bitnami/bitnami-docker-rabbitmq issues 98, 158
   example: 'Error: unable to perform an operation on node ''rabbit@mq-0''. Please see diagnostics information and suggestions below.'
 
 - cause: a probe is failing
@@ -325,7 +327,7 @@
   run: mqctl doctor {name}
   remark: looks for the reason
   risk: none; but a liveness or startup probe that keeps failing restarts the broker
-  source: bitnami/charts issues 4404, 17359
+  further_reading: bitnami/charts issues 4404, 17359
   example: 'Readiness probe failed: dial tcp 10.0.0.7:5672: connect: connection refused'
 
 - cause: a pod is pending
@@ -342,7 +344,7 @@
     - 'nodes are available: '
   run: mqctl doctor {name}
   risk: none
-  source: Kubernetes documentation, Debug Pods
+  further_reading: Kubernetes documentation, Debug Pods
   example: mq-0   0/1   Pending   0   9m
 
 - cause: a volume claim is pending
@@ -355,7 +357,7 @@
     - ProvisioningFailed
   run: mqctl doctor {name}
   risk: none
-  source: Kubernetes documentation, Persistent Volumes
+  further_reading: Kubernetes documentation, Persistent Volumes
   example: data-mq-0   Pending                       standard   9m
 
 - cause: a pod is still terminating
@@ -371,7 +373,7 @@
     - FailedPreStopHook|FailedKillPod
   run: mqctl doctor {name}
   risk: none; but a force-deleted pod may keep writing to its volume
-  source: Kubernetes documentation, Pod Lifecycle
+  further_reading: Kubernetes documentation, Pod Lifecycle
   example: mq-0   1/1   Terminating   0   3d
 
 - cause: a pod is not ready
@@ -385,7 +387,7 @@
   run: mqctl doctor {name}
   remark: shows what it is waiting for
   risk: none
-  source: Kubernetes documentation, Debug Pods
+  further_reading: Kubernetes documentation, Debug Pods
   example: mq-0   0/1   Running   0   9m
 
 - cause: Helm timed out waiting for the release
@@ -399,7 +401,7 @@
     - '(UPGRADE|INSTALLATION) FAILED: .*(timed out waiting for the condition|context deadline exceeded)'
   run: mqctl doctor {name}
   risk: none
-  source: Helm documentation, Using Helm
+  further_reading: Helm documentation, Using Helm
   example: 'Error: UPGRADE FAILED: timed out waiting for the condition'
 
 # Otherwise, the network errors below would blame a broker for this.
@@ -414,7 +416,7 @@
   fix: check your network connection and kubeconfig
   run: mqctl doctor {name}
   risk: none
-  source: Kubernetes documentation, Troubleshooting kubectl
+  further_reading: Kubernetes documentation, Troubleshooting kubectl
   example: 'Get "https://10.0.0.1:6443/version": dial tcp 10.0.0.1:6443: connect: connection refused'
 
 # Messages from a running broker
@@ -431,7 +433,7 @@
     - Mnesia is overloaded|busy_dist_port
   run: mqctl doctor {name}
   risk: none
-  source: bitnami/charts issue 11181
+  further_reading: bitnami/charts issue 11181
   example: '{timeout,{gen_server,call,[aten_sink,get_failure_probabilities]}}'
 
 - cause: a broker lost contact with another broker
@@ -464,7 +466,7 @@
   run: mqctl doctor {name}
   remark: shows whether it still is
   risk: none
-  source: rabbitmq-server, `rabbit_maintenance`, `rabbitmq_cli`
+  source: rabbitmq-server, `rabbit_maintenance`
   example: This node is being put into maintenance (drain) mode
 
 - cause: a shovel or federation link cannot connect
@@ -478,7 +480,7 @@
     - Shovel '.*' failed to connect|Federation (exchange|queue) .* did not connect
   run: mqctl doctor {name}
   risk: none
-  source: rabbitmq-server, `rabbit_shovel_util`, `rabbit_federation_link_util`
+  source: rabbitmq-server, `rabbit_shovel_util`
   example: 'Shovel ''orders'' failed to connect (URI: amqp://upstream): connection to host was refused'
 
 - cause: a policy uses classic queue mirroring, which this broker no longer allows
@@ -543,7 +545,7 @@
     - '(INTERNAL_ERROR - |internal_error: ")Feature `(?<feature>\w+)` is deprecated'
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Deprecated Features
+  further_reading: RabbitMQ documentation, Deprecated Features
   example: INTERNAL_ERROR - Feature `transient_nonexcl_queues` is deprecated.
 
 - cause: a memory or disk alarm is blocking publishers
@@ -558,7 +560,7 @@
   run: mqctl doctor {name}
   remark: shows which alarm it is
   risk: none; but a publisher that gives up must resend its message
-  source: RabbitMQ documentation, Blocked Connection Notifications
+  further_reading: RabbitMQ documentation, Blocked Connection Notifications
   example: 'pika.exceptions.ConnectionBlockedTimeout: Blocked connection timeout expired.'
 
 - cause: the broker closed the connection on purpose, usually because it was shutting down
@@ -573,7 +575,7 @@
   fix: make sure that the client reconnects, since this happens at every restart; if you didn't expect one
   run: mqctl doctor {name}
   risk: unacknowledged messages are redelivered, and unconfirmed ones may be lost
-  source: onebeyond/rascal issue 156; jxsl13/amqpx issue 55
+  further_reading: onebeyond/rascal issue 156; jxsl13/amqpx issue 55
   example: CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'
 
 - cause: AMQP frames arrived out of order, usually because several threads share a channel
@@ -587,7 +589,7 @@
   fix: give each thread its own channel, or its own connection if the library isn't thread-safe
   run: mqctl doctor {name}
   risk: unconfirmed messages may be lost
-  source: streadway/amqp issue 283
+  further_reading: streadway/amqp issue 283
   example: 'Exception (505) Reason: "UNEXPECTED_FRAME - expected content body, got non content body frame instead"'
 
 - cause: a client has run out of channels, usually because it never closes them
@@ -600,7 +602,7 @@
   fix: reuse channels, or close each one after use
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Channels
+  further_reading: RabbitMQ documentation, Channels
   example: 'org.springframework.amqp.AmqpResourceNotAvailableException: The channelMax limit is reached. Try later.'
 
 - cause: the broker returned a message because no binding matches its routing key
@@ -612,7 +614,7 @@
   fix: correct the routing key, or bind a queue to the exchange
   run: mqctl doctor {name}
   risk: the message is lost unless the publisher resends it
-  source: RabbitMQ documentation, Publishers
+  further_reading: RabbitMQ documentation, Publishers
   example: 'pika.exceptions.UnroutableError: 1 unroutable message(s) returned'
 
 - cause: the broker rejected a published message, usually because a queue is full or unavailable
@@ -623,7 +625,7 @@
     - NackError|MessageNacked|(?i:message (was )?nacked|nacks received)
   run: mqctl doctor {name}
   risk: the message is lost unless the publisher resends it
-  source: RabbitMQ documentation, Consumer Acknowledgements and Publisher Confirms
+  further_reading: RabbitMQ documentation, Consumer Acknowledgements and Publisher Confirms
   example: 'pika.exceptions.NackError: 0 message(s) NACKed'
 
 - cause: the broker refused access to a virtual host
@@ -642,7 +644,7 @@
   run: mqctl doctor {name}
   remark: reads the reason from the broker's log
   risk: none
-  source: rabbitmq/amqp091-go issue 392
+  further_reading: rabbitmq/amqp091-go issue 392
   example: 'Exception (403) Reason: "no access to this vhost"'
 
 - cause: the broker refused a client's request
@@ -673,7 +675,7 @@
   fix: start the URL with `amqp://` or `amqps://`, and percent-encode the username and password
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, URI Specification
+  further_reading: RabbitMQ documentation, URI Specification
   example: AMQP scheme must be either 'amqp://' or 'amqps://'
 
 - cause: a client cannot resolve the broker's hostname
@@ -688,7 +690,7 @@
   fix: check the hostname (from another namespace, use SERVICE.NAMESPACE.svc)
   run: mqctl doctor {name}
   risk: none
-  source: pika/pika issue 1397; rabbitmq/rabbitmq-perf-test issue 346
+  further_reading: pika/pika issue 1397; rabbitmq/rabbitmq-perf-test issue 346
   example: 'socket.gaierror: [Errno -2] Name or service not known'
 
 - cause: one side of a TLS connection does not accept the other's certificate
@@ -704,7 +706,7 @@
   fix: give the client the CA certificate, and connect to a hostname listed in the broker's certificate
   run: mqctl doctor {name}
   risk: none; don't turn off verification
-  source: streadway/amqp issues 384, 533; rabbitmq/cluster-operator issue 796
+  further_reading: streadway/amqp issues 384, 533; rabbitmq/cluster-operator issue 796
   example: 'x509: certificate signed by unknown authority'
 
 - cause: the TLS handshake failed
@@ -724,7 +726,7 @@
   fix: use `amqps://` with port 5671, and `amqp://` with port 5672
   run: mqctl doctor {name}
   risk: none
-  source: pika/pika issue 922; RabbitMQ documentation, Troubleshooting TLS
+  further_reading: pika/pika issue 922; RabbitMQ documentation, Troubleshooting TLS
   example: 'Connection to 10.0.0.7:5672 failed: [SSL: WRONG_VERSION_NUMBER] wrong version number (_ssl.c:590)'
 
 - cause: a client connected to a port that speaks a different protocol, such as HTTP or TLS
@@ -737,7 +739,7 @@
   fix: use `amqp://` with port 5672, or `amqps://` with port 5671 (15672 is the management UI)
   run: mqctl doctor {name}
   risk: none
-  source: amqp-node/amqplib issue 699; mautic/mautic-documentation issue 365
+  further_reading: amqp-node/amqplib issue 699; mautic/mautic-documentation issue 365
   example: 'Error: Frame size exceeds frame max'
 
 - cause: the connection was closed during login, usually because the username or password is wrong
@@ -751,7 +753,7 @@
   run: mqctl doctor {name}
   remark: shows which user was refused
   risk: none
-  source: ruby-amqp/amqp issue 226; kobotoolbox/kobo-docker issue 31
+  further_reading: ruby-amqp/amqp issue 226; kobotoolbox/kobo-docker issue 31
   example: 'com.rabbitmq.client.PossibleAuthenticationFailureException: Possibly caused by authentication failure'
 
 - cause: the connection was closed during the AMQP handshake
@@ -771,7 +773,7 @@
   fix: check the port and the client's TLS setting, and update the client library if it's old
   run: mqctl doctor {name}
   risk: none
-  source: pika/pika issues 830, 1247; MassTransit/MassTransit issue 2072
+  further_reading: pika/pika issues 830, 1247; MassTransit/MassTransit issue 2072
   example: 'Error: Socket closed abruptly during opening handshake'
 
 - cause: a client is trying to connect to localhost, where nothing is listening
@@ -784,7 +786,7 @@
   fix: set the client's host to the broker's Service, or restart your port forward
   run: mqctl doctor {name}
   risk: none
-  source: langgenius/dify issue 14810; amqp-node/amqplib issue 382
+  further_reading: langgenius/dify issue 14810; amqp-node/amqplib issue 382
   example: 'Error: connect ECONNREFUSED 127.0.0.1:5672'
 
 - cause: a client's connection was refused
@@ -800,7 +802,7 @@
   fix: check the client's host and port
   run: mqctl doctor {name}
   risk: none
-  source: celery/kombu issue 1582; okteto/math issue 2
+  further_reading: celery/kombu issue 1582; okteto/math issue 2
   example: ConnectionRefusedError(111, 'Connection refused') (host='mq', port=5672)
 
 # Client libraries: the connection was closed
@@ -816,7 +818,7 @@
   fix: keep long-running work off the connection's thread, and check the network
   run: mqctl doctor {name}
   risk: unacknowledged messages are redelivered, and unconfirmed ones may be lost
-  source: celery/py-amqp issue 6; php-amqplib/php-amqplib issue 793
+  further_reading: celery/py-amqp issue 6; php-amqplib/php-amqplib issue 793
   example: 'amqp.exceptions.ConnectionForced: Too many heartbeats missed'
 
 - cause: a client closed its socket without closing the AMQP connection first
@@ -851,7 +853,7 @@
   fix: make sure that the client sends heartbeats and reconnects
   run: mqctl doctor {name}
   risk: unacknowledged messages are redelivered, and unconfirmed ones may be lost
-  source: php-amqplib/php-amqplib issue 679; mosquito/aiormq issue 96; celery/celery issue 6183
+  further_reading: php-amqplib/php-amqplib issue 679; mosquito/aiormq issue 96; celery/celery issue 6183
   example: 'StreamLostError: ConnectionResetError(104, ''Connection reset by peer'')'
 
 # Client libraries: generic errors
@@ -872,7 +874,7 @@
   fix: check the client's host and port, and any network policies between it and the broker
   run: mqctl doctor {name}
   risk: none
-  source: vyuldashev/laravel-queue-rabbitmq issue 405; bitnami/charts issue 84
+  further_reading: vyuldashev/laravel-queue-rabbitmq issue 405; bitnami/charts issue 84
   example: 'dial tcp 10.0.0.7:5672: i/o timeout'
 
 - cause: a client cannot connect to a broker, and this error doesn't say why
@@ -888,7 +890,7 @@
   fix: check the client's host and port, and look for an inner error in its log
   run: mqctl doctor {name}
   risk: none
-  source: rabbitmq/rabbitmq-dotnet-client issue 416; ruby-amqp/bunny issue 329
+  further_reading: rabbitmq/rabbitmq-dotnet-client issue 416; ruby-amqp/bunny issue 329
   example: 'RabbitMQ.Client.Exceptions.BrokerUnreachableException: None of the specified endpoints were reachable'
 
 - cause: a client is using a channel or connection that was closed by an earlier error
@@ -903,5 +905,5 @@
   fix: find the first error in the client's log, and open a new channel after each error
   run: mqctl doctor {name}
   risk: messages published on a closed channel are lost
-  source: rabbitmq/amqp091-go issue 102; amqp-node/amqplib issue 521
+  further_reading: rabbitmq/amqp091-go issue 102; amqp-node/amqplib issue 521
   example: 'Exception (504) Reason: "channel/connection is not open"'

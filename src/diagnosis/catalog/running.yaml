@@ -10,7 +10,7 @@
     - Free disk space is insufficient
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Memory and Disk Alarms
+  further_reading: RabbitMQ documentation, Memory and Disk Alarms
   example: disk resource limit alarm set on node 'rabbit@q-0'.
 
 - cause: publishers are blocked because a broker is using too much memory
@@ -22,7 +22,7 @@
     - vm_memory_high_watermark set\. Memory used
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Memory and Disk Alarms
+  further_reading: RabbitMQ documentation, Memory and Disk Alarms
   example: memory resource limit alarm set on node 'rabbit@q-0'.
 
 - cause: clients are using the feature `{feature}`, which the brokers deny
@@ -69,7 +69,7 @@
     - 'ra: failed to form'
   run: mqctl doctor {name}
   risk: none
-  source: rabbitmq-server issues 9366, 13828
+  further_reading: rabbitmq-server issues 9366, 13828
   example: 'Cannot declare quorum queue ''q'' in vhost ''/'' on node ''rabbit@q-0'' with leader on node ''rabbit@q-0'': cluster_not_formed'
 
 - cause: a quorum queue is not responding
@@ -82,7 +82,7 @@
     - timed out consuming from quorum queue
   run: mqctl doctor {name}
   risk: none; but deleting the queue loses its messages
-  source: rabbitmq-server issues 9366, 13828
+  further_reading: rabbitmq-server issues 9366, 13828
   example: timed out consuming from quorum queue 'q' in vhost '/'
 
 - cause: the stream coordinator is unavailable
@@ -105,7 +105,7 @@
     - home node .* is down or inaccessible
   run: mqctl doctor {name}
   risk: none; but deleting the queue loses its messages
-  source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
+  source: rabbitmq-server, `rabbit_amqqueue`
   example: NOT_FOUND - home node 'rabbit@q-1' of durable queue 'c' in vhost '/' is down or inaccessible
 
 - cause: a classic queue is not running
@@ -116,7 +116,7 @@
     - has crashed and failed to restart
   run: mqctl doctor {name}
   risk: none; but deleting the queue loses its messages
-  source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
+  source: rabbitmq-server, `rabbit_amqqueue`
   example: NOT_FOUND - queue 'c' in vhost '/' process is stopped by supervisor
 
 - cause: a queue is not responding
@@ -139,7 +139,7 @@
     - (vhost|virtual host) '[^']*' is down
   run: mqctl doctor {name}
   risk: none; but deleting the queue loses its messages
-  source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
+  source: rabbitmq-server, `rabbit_reader`
   example: 'access to vhost ''/'' refused for user ''app'': vhost ''/'' is down'
 
 - cause: a TLS certificate has expired or has the wrong names
@@ -150,7 +150,7 @@
     - hostname_check_failed
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Troubleshooting TLS
+  further_reading: RabbitMQ documentation, Troubleshooting TLS
   example: '{tls_alert,{certificate_expired,"received an alert"}}'
 
 - cause: the metadata store or stream coordinator started empty because coordination/*/*/config was damaged
@@ -203,7 +203,8 @@
   fix: unless you deleted that virtual host, republish the messages and upgrade to RabbitMQ 4.2.7, 4.3.1 or later
   run: mqctl explain BLANK-VOLUME
   risk: the messages are already lost
-  source: rabbitmq-server pull request 16422; seen with RabbitMQ 4.2.5 after a peer started with a blank volume
+  source: seen with RabbitMQ 4.2.5 after a peer started with a blank volume
+  further_reading: rabbitmq-server pull request 16422
   example: Virtual host '/' is gone. Stopping its top level supervisor.
 
 - cause: a virtual host's message store failed to start; a file under msg_stores/ may be damaged
@@ -213,7 +214,7 @@
     - Failed to start message store of type
   run: mqctl recover {name}
   risk: none
-  source: rabbitmq-server issue 16847
+  further_reading: rabbitmq-server issue 16847
   example: 'Failed to start message store of type msg_store_persistent for vhost ''/'': {badmatch,#{}}'
 
 - cause: a virtual host cannot load its data
@@ -223,7 +224,7 @@
     - Unable to (recover|initialize) vhost
   run: mqctl recover {name}
   risk: none
-  source: rabbitmq-server issue 6659
+  further_reading: rabbitmq-server issue 6659
   example: Unable to recover vhost <<"/">> data. Reason {badmatch,{error,not_found}}
 
 - cause: a quorum queue or the stream coordinator cannot read its files
@@ -250,7 +251,7 @@
   fix: if this many connections are expected, raise the open file limit
   computed: more-open-files
   risk: none
-  source: rabbitmq-server issue 1670
+  further_reading: rabbitmq-server issue 1670
   example: 'Ranch acceptor reducing accept rate: out of file descriptors'
 
 - cause: a classic queue crashed
@@ -265,7 +266,7 @@
   run: mqctl logs {name}
   remark: shows the crash report
   risk: transient messages are lost in each crash
-  source: rabbitmq-server issue 1670
+  further_reading: rabbitmq-server issue 1670
   example: Restarting crashed queue 'c' in vhost '/'.
 
 - cause: messages are being dropped because dead-letter exchanges form a cycle
@@ -554,7 +555,7 @@
     - delivery acknowledgement on channel [0-9]+ timed out
   fix: acknowledge sooner, or raise `consumer_timeout` in {conf}
   risk: none
-  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  source: rabbitmq-server, `rabbit_channel`
   example: 'delivery acknowledgement on channel 1 timed out. Timeout value used: 1800000 ms.'
 
 - cause: clients are hitting a connection limit
@@ -565,7 +566,7 @@
     - '(access to vhost|connection refused).*connection limit \([0-9]+\) is reached'
   fix: reuse connections, or raise the limit for the user, virtual host or broker
   risk: none
-  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  source: rabbitmq-server, `rabbit_reader`
   example: 'access to vhost ''/'' refused for user ''app'': connection limit (10) is reached'
 
 - cause: a user has no permissions in the requested virtual host
@@ -576,7 +577,7 @@
     - access to vhost '.*' refused for user '[^']*'([^:]|$)
   fix: find out who runs this client, and correct its virtual host if it doesn't belong there
   risk: this could be an intruder, so only grant access to an application that you recognize
-  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  source: rabbitmq-server, `rabbit_access_control`
   example: access to vhost 'shop' refused for user 'app'
 
 - cause: a user is missing a permission for a queue or exchange
@@ -586,7 +587,7 @@
     - '((configure|read|write) )?access to (queue|exchange|topic) ''.* refused for user'
   fix: find out who runs this client, and whether it should use that queue or exchange at all
   risk: this could be an intruder, so only grant access to an application that you recognize
-  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  source: rabbitmq-server, `rabbit_access_control`
   example: configure access to queue 'q' in vhost '/' refused for user 'app'
 
 - cause: clients are hitting a channel limit
@@ -597,7 +598,7 @@
     - number of channels opened .*has reached
   fix: close unused channels, or raise `channel_max` in {conf}
   risk: none
-  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  source: rabbitmq-server, `rabbit_reader`
   example: number of channels opened (2047) has reached the negotiated channel_max (2047)
 
 - cause: clients are hitting a queue limit
@@ -607,7 +608,7 @@
     - '(cannot declare queue ''.*'': )?queue limit in .* is reached'
   fix: delete unused queues, or raise the limit
   risk: none
-  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  source: rabbitmq-server, `rabbit_queue_type`
   example: 'cannot declare queue ''q'': queue limit in vhost ''/'' (10) is reached'
 
 - cause: clients are reusing a consumer tag on the same channel
@@ -617,7 +618,7 @@
     - attempt to reuse consumer tag
   fix: let the broker choose the tag
   risk: none
-  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  source: rabbitmq-server, `rabbit_channel`
   example: attempt to reuse consumer tag 'a'
 
 - cause: clients are using a closed channel or sharing one between threads
@@ -629,7 +630,7 @@
   fix: use one channel per thread, and open a new one after an error
   risk: none
   minor: true
-  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  source: rabbitmq-server, `rabbit_channel`
   example: expected 'channel.open'
 
 - cause: clients are logging in as a user that can only connect from localhost
@@ -642,7 +643,7 @@
   computed: own-user
   risk: none
   minor: true
-  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  source: rabbitmq-server, `rabbit_reader`
   example: 'PLAIN login refused: user ''guest'' can only connect via localhost'
 
 - cause: a user isn't allowed to use the management UI or HTTP API
@@ -664,7 +665,7 @@
   fix: set `channel_max` to 2047 or less in these clients
   risk: none
   minor: true
-  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  source: rabbitmq-server, `rabbit_reader`
   example: 'failed to negotiate connection parameters: negotiated channel_max = 0 (no limit) is higher than the maximum allowed value (2047)'
 
 - cause: connections are being closed because clients missed heartbeats
@@ -696,7 +697,7 @@
   computed: export-authority
   risk: none
   minor: true
-  source: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
+  further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state certify received CLIENT ALERT: Fatal - Unknown CA'
 
 - cause: TLS handshakes fail because clients consider the brokers' certificate expired
@@ -707,7 +708,7 @@
   fix: check its dates and renew it, or else correct these clients' clocks
   risk: none
   minor: true
-  source: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
+  further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state hello received CLIENT ALERT: Fatal - Certificate Expired'
 
 - cause: TLS handshakes fail because the brokers require a client certificate
@@ -718,7 +719,7 @@
   fix: give these clients a certificate from the brokers' CA, or set `ssl_options.fail_if_no_peer_cert = false` in {conf}
   risk: with the setting, clients can connect without a certificate
   minor: true
-  source: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
+  further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state wait_cert at tls_handshake_1_3.erl:1497 generated SERVER ALERT: Fatal - Certificate required'
 
 - cause: TLS handshakes fail because the brokers don't accept the clients' certificate
@@ -729,7 +730,7 @@
   fix: give these clients a valid certificate from a CA in `ssl_options.cacertfile`
   risk: none
   minor: true
-  source: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
+  further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state certify at ssl_handshake.erl:2098 generated SERVER ALERT: Fatal - Unknown CA'
 
 - cause: TLS handshakes fail because clients and brokers have no version or cipher in common
@@ -740,7 +741,7 @@
   fix: update these clients, or allow what they support with `ssl_options.versions` and `ssl_options.ciphers` in {conf}
   risk: none
   minor: true
-  source: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
+  further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state hello at tls_handshake.erl:346 generated SERVER ALERT: Fatal - Protocol Version'
 
 - cause: clients are connecting to a TLS port without TLS
@@ -751,7 +752,7 @@
   fix: turn on TLS in these clients, usually with `amqps://`, or connect them to a port without it
   risk: none
   minor: true
-  source: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
+  further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state hello at tls_record.erl:561 generated SERVER ALERT: Fatal - Unexpected Message - {unsupported_record_type,65}'
 
 - cause: clients are sending the PROXY protocol, which the brokers don't expect
@@ -762,7 +763,7 @@
   fix: if they come through your load balancer, turn it off there, or set `proxy_protocol = true` in {conf}
   risk: with the setting, the brokers refuse any client that connects directly
   minor: true
-  source: RabbitMQ documentation, Networking, "Proxy Protocol"
+  further_reading: RabbitMQ documentation, Networking, "Proxy Protocol"
   example: '{bad_header,<<"PROXY TC">>}'
 
 - cause: clients are using TLS on the non-TLS port

@@ -111,7 +111,8 @@
   computed: recover-damaged
   file: hints
   risk: none; RabbitMQ rebuilds the contents from its other files
-  source: seen with RabbitMQ 3.10.8 and 4.2.5; rabbitmq-server pull request 2194
+  source: seen with RabbitMQ 3.10.8 and 4.2.5
+  further_reading: rabbitmq-server pull request 2194
   example: 'Error during startup: {error,{badmatch,{error,{format_8_no_longer_supported,"/var/lib/rabbitmq/mnesia/rabbit@q-0/quorum/rabbit@q-0/meta.dets"}}}}'
 
 - cause: its file {file} is damaged
@@ -181,7 +182,7 @@
   run: mqctl recover {name}
   computed: recover-damaged
   risk: removing the queue's directory loses its messages
-  source: rabbitmq-server issue 16847, pull request 3253
+  further_reading: rabbitmq-server issue 16847, pull request 3253
   example: '{{badmatch,#{}},[{rabbit_queue_index,scan_queue_segments,3,[]}]}'
 
 - cause: two brokers have different Erlang cookies
@@ -231,7 +232,7 @@
   run: mqctl doctor {name}
   remark: prints the exact fix
   risk: none
-  source: docker-library/rabbitmq issues 318, 571
+  further_reading: docker-library/rabbitmq issues 318, 571
   example: Cookie file /var/lib/rabbitmq/.erlang.cookie must be accessible by owner only
 
 - cause: it cannot resolve or reach the host in its node name
@@ -248,7 +249,7 @@
   computed: own-hostname
   risk: none; but changing the Service or cluster domain renames the brokers
   transient: true
-  source: RabbitMQ documentation, Clustering Guide
+  further_reading: RabbitMQ documentation, Clustering Guide
   example: 'ERROR: epmd error for host q-0.q-headless: nxdomain (non-existing domain)'
 
 - cause: a lock file from an interrupted schema upgrade is blocking startup
@@ -272,7 +273,7 @@
     - failed_to_deny_deprecated_features,\[(?<features>[^\]]*)\]
   run: mqctl doctor {name}
   risk: none
-  source: RabbitMQ documentation, Deprecated Features
+  further_reading: RabbitMQ documentation, Deprecated Features
   example: 'Error during startup: {error,{failed_to_deny_deprecated_features,[transient_nonexcl_queues]}}'
 
 - cause: this version requires the feature flag `{flag}`
@@ -285,7 +286,7 @@
   run: mqctl doctor {name}
   remark: prints the exact fix
   risk: none; keep the volumes
-  source: RabbitMQ documentation, Feature Flags
+  further_reading: RabbitMQ documentation, Feature Flags
   example: 'Feature flags: `stream_filtering`: required feature flag not enabled! It must be enabled before upgrading RabbitMQ.'
 
 - cause: the other brokers do not support the feature flag `{flag}`
@@ -297,7 +298,7 @@
   fix: go back to the previous version
   run: mqctl doctor {name}
   risk: none; keep the volumes
-  source: RabbitMQ documentation, Feature Flags
+  further_reading: RabbitMQ documentation, Feature Flags
   example: 'Feature flags: `amqp_filter_set_bug`: unsupported; aborting'
 
 - cause: two brokers disagree on whether they are in the same cluster
@@ -327,7 +328,8 @@
   fix: remove `{key}` from {conf}, or enable the plugin that provides it
   computed: remove-setting
   risk: none; but if the setting belongs to a plugin that you need, enable that plugin instead
-  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  source: cuttlefish, `cuttlefish_error`
+  further_reading: rabbitmq-server, `rabbit_prelaunch_conf`
   example: 'Conf file attempted to set unknown variable: queue_lazy_mode'
 
 - cause: the setting `{key}` has an invalid value
@@ -338,7 +340,8 @@
   fix: correct `{key}` in {conf}, or remove it
   computed: remove-setting
   risk: the setting falls back to its default, so if you depend on it, correct its value instead
-  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  source: cuttlefish, `cuttlefish_error`
+  further_reading: rabbitmq-server, `rabbit_prelaunch_conf`
   example: 'Error transforming datatype for: log.console.use_colors'
 
 - cause: it cannot read the file specified by `{key}`
@@ -352,7 +355,8 @@
   fix: mount the file, or remove `{key}` from {conf}
   computed: edit-configuration
   risk: none
-  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  source: cuttlefish, `cuttlefish_error`
+  further_reading: rabbitmq-server, `rabbit_prelaunch_conf`
   example: ssl_options.certfile invalid, file does not exist or cannot be read by the node
 
 - cause: the file specified by `{key}` is missing, unreadable or not in PEM format
@@ -374,7 +378,7 @@
   fix: mount the file, or correct `{key}` in {conf}
   computed: edit-configuration
   risk: none
-  source: Erlang/OTP, `ssl`
+  further_reading: Erlang/OTP, `ssl`
   example: '{options,{certfile,"/tls/tls.crt",{error,enoent}}}'
 
 - cause: '{file} has a syntax error after line {line}'
@@ -385,7 +389,8 @@
   fix: correct that line in {conf}
   computed: edit-configuration
   risk: none
-  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  source: cuttlefish, `cuttlefish_error`
+  further_reading: rabbitmq-server, `rabbit_prelaunch_conf`
   example: Syntax error in /etc/rabbitmq/rabbitmq.conf after line 3 column 1, parsing incomplete
 
 - cause: the definitions file is not valid JSON
@@ -396,7 +401,7 @@
   fix: correct the `load_definitions` file
   computed: edit
   risk: none
-  source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
+  source: rabbitmq-server, `rabbit_definitions`
   example: 'Error during startup: {error,not_json}'
 
 - cause: the definitions file refers to an undefined {kind} `{key}`
@@ -407,7 +412,7 @@
   fix: add the {kind} `{key}` to the `load_definitions` file
   computed: edit
   risk: none
-  source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
+  source: rabbitmq-server, `rabbit_definitions`
   example: 'Error during startup: {error,{no_such_vhost,<<"shop">>}}'
 
 - cause: a policy in the definitions file has an invalid {key}
@@ -418,7 +423,7 @@
   fix: write it as an integer in the `load_definitions` file
   computed: edit
   risk: none
-  source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
+  source: rabbitmq-server, `rabbit_policies`
   example: '1.073741824e+09 is not a valid maximum length in bytes'
 
 - cause: RabbitMQ rejected the definitions file
@@ -431,7 +436,7 @@
   computed: edit
   minor: true
   risk: none
-  source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
+  source: rabbitmq-server, `rabbit_definitions`
   example: exit:{amqp_error,precondition_failed,"invalid arg",none}
 
 - cause: its image doesn't include the plugin `{key}`
@@ -478,7 +483,7 @@
   fix: if the architecture is wrong, use an image built for the nodes' architecture
   computed: edit
   risk: none
-  source: Linux, `execve`, the error ENOEXEC
+  further_reading: Linux, `execve`, the error ENOEXEC
   example: 'exec /usr/local/bin/docker-entrypoint.sh: exec format error'
 
 - cause: its image lacks the Bitnami scripts that the chart runs
@@ -489,7 +494,7 @@
   fix: use an image that was built for this chart, such as bitnamilegacy/rabbitmq
   computed: edit
   risk: none
-  source: Bitnami's chart, the `prepare-plugins-dir` init container
+  further_reading: Bitnami's chart, the `prepare-plugins-dir` init container
   example: '/bin/bash: line 3: /opt/bitnami/scripts/liblog.sh: No such file or directory'
 
 - cause: a broker cannot decrypt a configuration value
@@ -540,7 +545,7 @@
   fix: go back to the previous version
   computed: previous-version
   risk: none
-  source: RabbitMQ documentation, Upgrading RabbitMQ
+  further_reading: RabbitMQ documentation, Upgrading RabbitMQ
   example: '{error,{schema_integrity_check_failed,[{table_attributes_mismatch,rabbit_user,[],[]}]}}'
 
 - cause: its Khepri migration requires every Mnesia member to be running
@@ -586,7 +591,7 @@
   remark: restarts it without waiting for the backoff
   risk: none
   transient: true
-  source: RabbitMQ documentation, Cluster Formation and Peer Discovery
+  further_reading: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: error:{case_clause,{error,{node_not_running,'rabbit@q-1'}}}
 
 - cause: its metadata belongs to another cluster
@@ -596,7 +601,7 @@
     - Bad cookie in table definition
   run: mqctl recover {name} --evidence-only
   risk: none
-  source: StackStorm/stackstorm-k8s issue 378
+  further_reading: StackStorm/stackstorm-k8s issue 378
   example: 'Failed to merge schema: Bad cookie in table definition rabbit_user'
 
 - cause: its service account is not allowed to list endpoints
@@ -607,7 +612,7 @@
   fix: give it a Role with access to endpoints
   computed: allow-discovery
   risk: none
-  source: RabbitMQ documentation, Cluster Formation and Peer Discovery
+  further_reading: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: 'Failed to fetch a list of nodes from Kubernetes API: 403'
 
 - cause: peer discovery is looking for a Service that does not exist
@@ -618,7 +623,7 @@
   fix: correct `cluster_formation.k8s.service_name` in {conf}
   computed: edit-configuration
   risk: none
-  source: RabbitMQ documentation, Cluster Formation and Peer Discovery
+  further_reading: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: 'Failed to fetch a list of nodes from Kubernetes API: 404'
 
 - cause: its peer discovery request to the Kubernetes API failed
@@ -634,7 +639,7 @@
   fix: check that NetworkPolicies and the service mesh let the pods reach the API server
   risk: none
   transient: true
-  source: RabbitMQ documentation, Cluster Formation and Peer Discovery
+  further_reading: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: 'Failed to fetch a list of nodes from Kubernetes API: 503'
 
 - cause: it tried to write to a read-only file system
@@ -651,7 +656,7 @@
   computed: writable-root
   minor: true
   risk: none
-  source: rabbitmq-server issue 3435; docker-library/rabbitmq issue 474
+  further_reading: rabbitmq-server issue 3435; docker-library/rabbitmq issue 474
   example: 'touch: cannot touch ''/etc/rabbitmq/rabbitmq.conf'': Read-only file system'
 
 - cause: the Erlang VM cannot allocate enough memory
@@ -666,7 +671,8 @@
   fix: if the requested size is plausible, raise the memory limit
   computed: more-memory
   risk: none
-  source: Erlang/OTP, `erl_alloc`; rabbitmq-server issue 39
+  source: Erlang/OTP, `erl_alloc`
+  further_reading: rabbitmq-server issue 39
   example: 'eheap_alloc: Cannot allocate 1048576 bytes of memory (of type "heap").'
 
 - cause: its container is not allowed to raise the open file limit
@@ -678,7 +684,7 @@
   computed: open-files
   minor: true
   risk: none
-  source: bitnami/charts issues 19294, 27048
+  further_reading: bitnami/charts issues 19294, 27048
   example: 'ulimit: open files: cannot modify limit: Operation not permitted'
 
 - cause: it has too many open files
@@ -689,7 +695,7 @@
   fix: raise the open file limit
   computed: more-open-files
   risk: none
-  source: rabbitmq-server issue 1670
+  further_reading: rabbitmq-server issue 1670
   example: 'Error during startup: {error,emfile}'
 
 - cause: its start script isn't allowed to act as root
@@ -718,7 +724,7 @@
   computed: writable-volume
   minor: true
   risk: none
-  source: rabbitmq-server issues 1779, 8092
+  further_reading: rabbitmq-server issues 1779, 8092
   example: 'mkdir: cannot create directory ''/var/lib/rabbitmq/mnesia'': Permission denied'
 
 - cause: a broker's feature flags are incompatible with its version or its cluster
@@ -729,7 +735,7 @@
   run: mqctl doctor {name}
   risk: none; keep the volumes
   transient: true
-  source: RabbitMQ documentation, Feature Flags
+  further_reading: RabbitMQ documentation, Feature Flags
   example: 'Error during startup: {error,incompatible_feature_flags}'
 
 - cause: the brokers lost contact and kept running separately
@@ -743,7 +749,7 @@
   run: mqctl doctor {name}
   risk: the side that restarts loses its changes
   transient: true
-  source: rabbitmq-server issues 2230, 8110
+  further_reading: rabbitmq-server issues 2230, 8110
   example: mnesia_event got {inconsistent_database, running_partitioned_network, 'rabbit@q-1'}
 
 - cause: a broker timed out waiting for its peers
@@ -804,7 +810,7 @@
   run: mqctl doctor {name}
   remark: prints the exact fix
   risk: none; if it stays enabled, a full shutdown can lose queues and users
-  source: bitnami/charts issue 16081
+  further_reading: bitnami/charts issue 16081
   example: Forcing node to start...
 
 - cause: Bitnami's setup failed to boot it, and discarded the log that says why

@@ -4,6 +4,7 @@ use clap::Parser as _;
 use insta::assert_snapshot;
 use mqctl::app::Cli;
 use mqctl::diagnosis::catalog::MESSAGES;
+use serde_json::json;
 
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
@@ -62,6 +63,31 @@ fn names_the_failure_of_an_argument() {
         (&"Diagnosis".into(), &"HELM-PENDING".into())
     );
     assert_eq!(page["failures"][0]["evidence"], error);
+}
+
+#[test]
+fn distinguishes_a_source_from_further_reading() {
+    let references = |line| {
+        let page = World::new().run(&["explain", line, "-o", "json"]).assert_exit(0).json();
+        json!([page["failures"][0]["source"], page["failures"][0]["furtherReading"]])
+    };
+
+    assert_eq!(
+        references("Waiting for Mnesia tables for 30000 ms, 7 retries left"),
+        json!(["RabbitMQ documentation, Clustering Guide", null])
+    );
+    assert_eq!(
+        references("memory resource limit alarm set on node 'rabbit@q-0'."),
+        json!([null, "RabbitMQ documentation, Memory and Disk Alarms"])
+    );
+}
+
+#[test]
+fn each_known_message_has_a_reference() {
+    for message in MESSAGES.iter() {
+        let has_reference = message.source.is_some() || message.further_reading.is_some();
+        assert!(has_reference, "{}", message.example);
+    }
 }
 
 #[test]
