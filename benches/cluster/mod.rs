@@ -1,7 +1,8 @@
 //! Benchmarks that need outages or large imports. They use the end-to-end harness and are built
 //! into that suite's binary.
 //!
-//! `benches/run --all` runs them and copies each line that starts with `figure` into its table.
+//! `benches/run --all` selects them by name, and copies each line that starts with `figure` into
+//! its tables.
 
 mod chart_switch;
 mod large_import;

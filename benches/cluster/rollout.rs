@@ -30,13 +30,13 @@ fn measure(world: &mut World) {
     // The trial broker has a figure of its own.
     world.set_field("/values/podLabels", json!({"by": "mqctl"}));
     let seconds = time_between(world, "Saved", "3 brokers are ready", 0);
-    figure("rollout of three brokers / `helm upgrade --wait`", 1.15, seconds, reference);
+    figure("rollout of three brokers vs. `helm upgrade --wait`", 1.15, seconds, reference);
 
     // The alarm blocks publishers on all brokers, from its broker's boot until that one stops.
     // Both lines are outside of that span, so this overstates it.
     world.set_field("/configuration", json!("disk_free_limit.absolute = 4000GB"));
     let seconds = time_between(world, "mq-2 starting", "Rolled back mq-2", 78);
-    figure("blocked clients after a bad change / one restart", 2.0, seconds, reference / 3.0);
+    figure("blocked clients after a bad change vs. one restart", 2.0, seconds, reference / 3.0);
 }
 
 /// Upgrades, and returns the seconds between two lines of the log.
