@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Checks the machine's prerequisites before anything is changed.
 
-ELSEWHERE="or use your own cluster: KUBECONFIG=... MQCTL_E2E_USE_CURRENT=1 tests/run"
+ELSEWHERE="or use your own cluster: see MQCTL_E2E_USE_CURRENT=1 in tests/cluster/README.md"
 
 declare -A PACKAGES=([gcc]=gcc [python3]=python3 [jq]=jq [openssl]=openssl [curl]=curl [ip]=iproute2 [unshare]=util-linux
   [nsenter]=util-linux [flock]=util-linux [setpriv]=util-linux [perl]=perl [setsid]=util-linux [apt-get]=apt [dpkg]=dpkg)
