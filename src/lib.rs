@@ -31,13 +31,10 @@ pub mod ui;
 /// Runs the program and returns its exit code.
 #[expect(clippy::disallowed_methods, reason = "I/O boundary: a panic cannot return an exit code")]
 pub fn main() -> std::process::ExitCode {
-    // mqctl also starts copies of itself, in three supporting roles.
+    // Helm and kubectl run mqctl as their credential plugin.
     let args: Vec<String> =
         std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
-    let role = system::process::tied::become_child()
-        .or_else(|| system::process::guardian::become_guardian(&args))
-        .or_else(|| kube::connection::become_plugin(&args));
-    if let Some(code) = role {
+    if let Some(code) = kube::connection::become_plugin(&args) {
         return code;
     }
 
@@ -47,11 +44,13 @@ pub fn main() -> std::process::ExitCode {
         std::process::exit(exit_code.code().into());
     }));
 
+    system::machine::raise_file_limit();
     text::command_name::set_invoked_name(&std::env::args_os().next().unwrap_or_default());
     let exit_code = match app::parse() {
         Ok(cli) => run(&cli),
         Err(error) => app::report(&error),
     };
+    system::process::guardian::dismiss();
     ui::output::print_missing_result(exit_code);
     std::process::ExitCode::from(exit_code.code())
 }

@@ -12,7 +12,7 @@ use strum::VariantArray;
 use super::default_values::Contents;
 use super::external::{first_document, split_title};
 use crate::error::{ErrorKind, Failure};
-use crate::system::digest;
+use crate::system::{digest, machine};
 use crate::text::{Command, mqctl};
 
 /// The StatefulSet annotation that holds a digest of the chart and values that mqctl last
@@ -211,20 +211,15 @@ fn extract_temporary(chart: EmbeddedChart, dir: &Path) -> Result<PathBuf> {
     Ok(temporary)
 }
 
-/// Deletes temporary directories left behind by killed mqctl processes. Does nothing without /proc,
-/// since there is then no way to tell which processes are still running.
+/// Deletes temporary directories left behind by killed mqctl processes.
 #[expect(clippy::disallowed_methods, reason = "I/O boundary: removes stale staging directories")]
 fn clear_leftovers(parent: &Path, prefix: &str) {
     let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-    let processes = Path::new("/proc");
-    if !processes.join("self").exists() {
-        return;
-    }
 
     for entry in fs_err::read_dir(parent).into_iter().flatten().filter_map(Result::ok) {
         let name = entry.file_name();
-        let process = name.to_str().and_then(|name| name.strip_prefix(prefix)?.parse::<u32>().ok());
-        if process.is_some_and(|process| !processes.join(process.to_string()).exists()) {
+        let pid = name.to_str().and_then(|name| name.strip_prefix(prefix));
+        if pid.is_some_and(machine::is_unused_pid) {
             fs_err::remove_dir_all(entry.path()).ok();
         }
     }

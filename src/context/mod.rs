@@ -4,7 +4,7 @@
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -14,11 +14,10 @@ use crate::context::operation::OperationKind;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::connection::Settings;
-use crate::kube::kubeconfig::{self};
 use crate::kube::target::{Origin, Target};
 use crate::kube::tools::Tools;
 use crate::profile::known_cluster::KnownCluster;
-use crate::system::process::{CommandRunner, Program};
+use crate::system::process::{CommandRunner, HELM_OVERRIDES, Program};
 use crate::system::{input_file, machine};
 use crate::ui::prompt::{self, Interactivity};
 use crate::ui::screen::Stream;
@@ -173,6 +172,7 @@ impl Context {
     pub(crate) fn require_tools(&self) -> Result<()> {
         self.tools.require_installed(&Program::Kubectl)?;
         self.tools.require_installed(&Program::Helm)?;
+        warn_about_helm_overrides();
         self.require_kubectl()
     }
 
@@ -184,12 +184,13 @@ impl Context {
     /// Checks that kubectl and a kubeconfig are available.
     pub(crate) fn require_kubectl(&self) -> Result<()> {
         self.tools.require_installed(&Program::Kubectl)?;
+        let kubeconfig = self.tools.require_kubeconfig()?;
 
-        let in_a_pod = variable("KUBERNETES_SERVICE_HOST").is_some();
-        kubeconfig::require(
-            &self.tools.settings.kubeconfig_files,
-            in_a_pod && self.globals.kubeconfig.is_none(),
-        )
+        // In a pod, kubectl falls back to the service account.
+        if variable("KUBERNETES_SERVICE_HOST").is_none() || self.globals.kubeconfig.is_some() {
+            kubeconfig.require_found(&self.tools.settings.kubeconfig_files)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn interrupted(&self) -> bool {
@@ -217,6 +218,18 @@ impl Context {
 #[expect(clippy::disallowed_methods, reason = "I/O boundary: reads the environment")]
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn warn_about_helm_overrides() {
+    static WARNED: Once = Once::new();
+
+    WARNED.call_once(|| {
+        for name in HELM_OVERRIDES.into_iter().filter(|name| variable(name).is_some()) {
+            output::print_warning(format!(
+                "ignoring {name}, so that Helm and kubectl use the same cluster and identity"
+            ));
+        }
+    });
 }
 
 /// Returns whether the stream is a terminal that supports cursor movement.

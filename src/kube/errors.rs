@@ -31,6 +31,7 @@ pub(super) fn explain(reply: &CommandOutput) -> Failure {
     let message = match cause {
         Cause::Admission => admission_message(&reply.stderr),
         Cause::Kubelet => format!("the API server cannot reach the kubelet: {line}"),
+        Cause::Sandboxed => format!("it can't use mqctl's temporary directory: {line}"),
         Cause::HelmBusy => format!("{line}: another Helm process is changing this release"),
         _ => line,
     };
@@ -155,6 +156,8 @@ enum Cause {
     /// There is no kube context, so kubectl connects to `localhost:8080`.
     NoContext,
     Unreachable,
+    /// The program has its own temporary directory, as in a snap or a container.
+    Sandboxed,
     /// The program is too old to support a flag that mqctl uses.
     TooOld,
     Other,
@@ -162,7 +165,8 @@ enum Cause {
 
 /// The lowercase phrases that identify each cause. Order matters, because an error can also contain
 /// phrases from a later entry.
-const MARKERS: [(Cause, &[&str]); 12] = [
+const MARKERS: [(Cause, &[&str]); 13] = [
+    (Cause::Sandboxed, &["/mqctl-kubeconfig: no such file", "/mqctl.sock: bind: "]),
     (Cause::HelmBusy, &["another operation (install/upgrade/rollback) is in progress"]),
     (
         Cause::Kubelet,
@@ -288,6 +292,7 @@ impl Cause {
             | Self::Forbidden
             | Self::Context
             | Self::NoContext
+            | Self::Sandboxed
             | Self::TooOld => Outcome::Final,
         }
     }
@@ -299,9 +304,11 @@ impl Cause {
             }
             Self::Admission | Self::Context => ErrorKind::Mismatch,
             Self::Forbidden | Self::Login => ErrorKind::PermissionDenied,
-            Self::Kubelet | Self::NoContext | Self::Unreachable | Self::TooOld => {
-                ErrorKind::Unreachable
-            }
+            Self::Kubelet
+            | Self::NoContext
+            | Self::Unreachable
+            | Self::Sandboxed
+            | Self::TooOld => ErrorKind::Unreachable,
             Self::Other => ErrorKind::Failed,
         }
     }
@@ -351,6 +358,10 @@ impl Cause {
                     .comment("checks whether the API server responds");
                 failure.hint(hint).code(ErrorCode::Unreachable)
             }
+            Self::Sandboxed => failure.hint(
+                "if Helm or kubectl runs in a sandbox, use a directory that it can see: \
+                 export TMPDIR=\"$HOME\"",
+            ),
             Self::TooOld => failure.hint(text![
                 "mqctl requires at least Helm 3.8 and kubectl 1.22; check with: ",
                 mqctl!["version"].offline()

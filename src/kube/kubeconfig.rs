@@ -1,116 +1,155 @@
-//! Reads the same kubeconfig files as kubectl to find out which contexts and clusters exist.
+//! The kubeconfig as kubectl sees it. mqctl never parses or merges the files itself, so whatever
+//! works for kubectl works here too.
 
-use std::path::{Path, PathBuf};
-use std::{io, mem, slice};
+use std::path::{Component, Path, PathBuf};
+use std::slice;
+use std::sync::LazyLock;
 
-use anyhow::Result;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use regex::Regex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::objects;
+use super::target::Target;
+use super::{errors, kubectl, objects};
 use crate::error::{ErrorKind, Failure};
+use crate::system::digest;
 use crate::system::input_file::{self, Kind};
-use crate::system::{digest, yaml};
+use crate::system::pattern::pattern;
+use crate::system::process::{CommandOutput, CommandRunner};
+use crate::text::printable::one_line;
 use crate::text::{Command, Text, text};
 
-/// The lists of named entries in a kubeconfig.
-const LISTS: [&str; 3] = ["clusters", "contexts", "users"];
+/// The fields that hold paths, which kubectl prints as they were written. Source: client-go,
+/// `ResolveLocalPaths`.
+const PATHS: [(&str, &str); 5] = [
+    ("clusters", "/cluster/certificate-authority"),
+    ("users", "/user/client-certificate"),
+    ("users", "/user/client-key"),
+    ("users", "/user/tokenFile"),
+    ("users", PLUGIN_COMMAND),
+];
+const PLUGIN_COMMAND: &str = "/user/exec/command";
 
-/// Checks before the first command that there is a usable kubeconfig.
-///
-/// Like kubectl, this ignores a missing file if another file exists. In a pod, kubectl needs no
-/// kubeconfig at all.
-///
-/// # Errors
-/// No file exists, or a file cannot be read.
-pub(crate) fn require(files: &[PathBuf], in_a_pod: bool) -> Result<()> {
-    let mut missing = Vec::new();
-    for file in files {
-        match read_file(file) {
-            Ok(_) => {}
-            Err(FileError::Missing) => missing.push(file.display().to_string()),
-            Err(FileError::Broken(reason)) => {
-                return Err(unusable(format!("kubeconfig `{}`: {reason}", file.display())).into());
-            }
-        }
-    }
+const CERTIFICATE_FIELDS: [&str; 4] =
+    ["client-certificate", "client-certificate-data", "client-key", "client-key-data"];
 
-    if missing.len() < files.len() || in_a_pod {
-        return Ok(());
-    }
-
-    let searched = if missing.is_empty() {
-        "HOME is not set".to_owned()
-    } else {
-        format!("tried {}", missing.join(", "))
-    };
-    Err(unusable(format!("no kubeconfig found ({searched})")).into())
+/// The merged kubeconfig, with absolute paths.
+pub(crate) struct Kubeconfig {
+    config: Value,
+    /// The files that it came from, in order of precedence.
+    files: Vec<PathBuf>,
 }
-
-fn unusable(text: String) -> Failure {
-    Failure::new(ErrorKind::Unreachable, text).hint("pass --kubeconfig PATH, or set KUBECONFIG")
-}
-
-enum FileError {
-    Missing,
-    Broken(String),
-}
-
-fn read_file(file: &Path) -> Result<Value, FileError> {
-    // Many scripts use `/dev/null` as an empty kubeconfig.
-    if file == Path::new("/dev/null") {
-        return Ok(json!({}));
-    }
-
-    let text = match input_file::read_text(file, Kind::Settings) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(FileError::Missing),
-        read => read.map_err(|error| FileError::Broken(error.to_string()))?,
-    };
-    yaml::parse_lenient(&text).map_err(FileError::Broken)
-}
-
-/// The merged kubeconfig for a run. It's read once, so that editing the files mid-run can't
-/// redirect mqctl to another cluster.
-pub(crate) struct Kubeconfig(Value);
 
 impl Kubeconfig {
-    /// Merges the files the way kubectl does: the first entry with a given name wins, and relative
-    /// paths resolve against their file's directory. Missing and broken files are skipped, because
-    /// `require` already checked them.
-    pub(crate) fn read(files: &[PathBuf]) -> Self {
-        let mut merged = json!({"apiVersion": "v1", "kind": "Config", "current-context": ""});
-        for file in files {
-            let mut config = read_file(file).unwrap_or_default();
-            make_absolute(&mut config, file);
+    pub(super) const EMPTY: &Self = &Self { config: Value::Null, files: Vec::new() };
 
-            for list in LISTS {
-                let mut added = config[list].as_array_mut().map(mem::take).unwrap_or_default();
-                added.retain(|entry| find(&merged, list, &entry["name"]).is_null());
-                merged[list] = entries(&merged, list).cloned().chain(added).collect();
+    /// `flag` is `--kubeconfig`. `usual_files` are where kubectl looks unless it's wrapped.
+    ///
+    /// # Errors
+    /// kubectl isn't installed, or rejects a file.
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: checks which files exist")]
+    pub(super) fn read(
+        runner: &CommandRunner,
+        flag: Option<&PathBuf>,
+        usual_files: &[PathBuf],
+    ) -> Result<Self, Failure> {
+        let view = |file: Option<&PathBuf>, flags: &[&str]| {
+            Self::view(runner, &Target { kubeconfig: file.cloned(), ..Target::default() }, flags)
+        };
+
+        // The names come from kubectl's log, whose wording may change.
+        let mut merged = view(flag, &[])?;
+        if merged.files.is_empty() {
+            merged.files = usual_files.iter().filter(|file| file.exists()).cloned().collect();
+        }
+
+        // A wrapper script may pass its own `--context`, which only this view reflects. It fails if
+        // there is no current context.
+        if merged.contexts().len() > 1
+            && let Ok(mut current) = view(flag, &["--minify"])
+        {
+            merged.config["current-context"] = current.config["current-context"].take();
+        }
+
+        // A path is relative to the first file that has its entry.
+        let Self { config, files } = &mut merged;
+        for (position, file) in files.iter().enumerate() {
+            let mut paths = relative_paths(config);
+            if !paths.is_empty() && position + 1 < files.len() {
+                let own = view(Some(file), &[])?.config;
+                paths.retain(|path| !find(&own, path.list, &path.entry).is_null());
             }
-
-            if merged["current-context"] == "" && config["current-context"].is_string() {
-                merged["current-context"] = config["current-context"].take();
+            for path in paths {
+                path.resolve(config, file);
             }
         }
-        Self(merged)
+        Ok(merged)
+    }
+
+    /// Only the target's context, with its certificates inline.
+    pub(super) fn read_context(runner: &CommandRunner, target: &Target) -> Result<Self, Failure> {
+        Self::view(runner, target, &["--minify", "--flatten"])
+    }
+
+    fn view(runner: &CommandRunner, target: &Target, flags: &[&str]) -> Result<Self, Failure> {
+        let call = kubectl::view_config(target, flags);
+        let reply = runner.off_the_record().run(&call).map_err(Failure::from_error)?;
+        if !reply.success() {
+            runner.stop_if_interrupted().map_err(Failure::from_error)?;
+            return Err(rejection(&reply));
+        }
+
+        // A wrapper script may print something of its own before or after.
+        let mut documents = reply.stdout.match_indices('{').filter_map(|(start, _)| {
+            Value::deserialize(&mut serde_json::Deserializer::from_str(&reply.stdout[start..])).ok()
+        });
+        let Some(config) = documents.find(|document| document["kind"] == "Config") else {
+            return Err(unusable("`kubectl config view` printed no kubeconfig".to_owned()));
+        };
+
+        let mut files = Vec::new();
+        for line in reply.stderr.lines() {
+            if let Some((_, file)) = line.split_once("] Config loaded from file: ") {
+                files.push(file.trim_start().into());
+            }
+        }
+        Ok(Self { config, files })
+    }
+
+    /// # Errors
+    /// kubectl found no kubeconfig, neither in `usual_files` nor anywhere else.
+    pub(crate) fn require_found(&self, usual_files: &[PathBuf]) -> Result<(), Failure> {
+        if !self.files.is_empty() || !self.contexts().is_empty() {
+            return Ok(());
+        }
+
+        let tried: Vec<_> = usual_files.iter().map(|file| file.to_string_lossy()).collect();
+        let searched = if tried.is_empty() {
+            "HOME is not set".to_owned()
+        } else {
+            format!("tried {}", tried.join(", "))
+        };
+        Err(unusable(format!("no kubeconfig found ({searched})")))
     }
 
     pub(crate) fn current_context(&self) -> Option<String> {
-        self.0["current-context"].as_str().filter(|context| !context.is_empty()).map(str::to_owned)
+        self.config["current-context"]
+            .as_str()
+            .filter(|context| !context.is_empty())
+            .map(str::to_owned)
     }
 
     /// The namespace that kubectl uses in this context without `--namespace`.
     pub(crate) fn namespace(&self, context: &str) -> &str {
-        let entry = find(&self.0, "contexts", &context.into());
+        let entry = find(&self.config, "contexts", &context.into());
         entry["context"]["namespace"].as_str().unwrap_or("default")
     }
 
     pub(crate) fn contexts(&self) -> Vec<String> {
-        entries(&self.0, "contexts")
+        entries(&self.config, "contexts")
             .filter_map(|context| context["name"].as_str().map(str::to_owned))
             .collect()
     }
@@ -125,9 +164,13 @@ impl Kubeconfig {
         Some(format!("{} (authority {digest})", cluster["server"].as_str()?))
     }
 
+    pub(super) fn server(&self, context: &str) -> &str {
+        self.cluster_of(context)["server"].as_str().unwrap_or_default()
+    }
+
     /// The path in the API server's URL, without a trailing slash. It's usually empty.
     pub(crate) fn server_path(&self, context: &str) -> &str {
-        let url = self.cluster_of(context)["server"].as_str().unwrap_or_default();
+        let url = self.server(context);
         let address = url.split_once("://").map_or(url, |(_, address)| address);
         address.find('/').map_or("", |start| address[start..].trim_end_matches('/'))
     }
@@ -135,9 +178,7 @@ impl Kubeconfig {
     /// Returns the plugin that kubectl would run. It doesn't if the user has other credentials.
     pub(crate) fn credential_plugin(&self, context: &str) -> Option<CredentialPlugin> {
         let user = &self.user_of(context)["user"];
-        let others =
-            ["token", "tokenFile", "username", "client-certificate", "client-certificate-data"];
-        if others.iter().any(|key| user[key].as_str().is_some_and(|value| !value.is_empty())) {
+        if has_token_or_password(user) || has_any(user, &CERTIFICATE_FIELDS) {
             return None;
         }
 
@@ -145,33 +186,42 @@ impl Kubeconfig {
         Some(CredentialPlugin { cluster: cluster_for_plugin(self.cluster_of(context)), ..plugin })
     }
 
+    /// Returns the user's settings if kubectl would get its token from an `auth-provider`.
+    pub(super) fn user_with_auth_provider(&self, context: &str) -> Option<&Value> {
+        let user = &self.user_of(context)["user"];
+        (user["auth-provider"].is_object() && !has_token_or_password(user)).then_some(user)
+    }
+
     fn user_of(&self, context: &str) -> &Value {
-        let name = &find(&self.0, "contexts", &context.into())["context"]["user"];
-        find(&self.0, "users", name)
+        let name = &find(&self.config, "contexts", &context.into())["context"]["user"];
+        find(&self.config, "users", name)
     }
 
     fn cluster_of(&self, context: &str) -> &Value {
-        let name = &find(&self.0, "contexts", &context.into())["context"]["cluster"];
-        &find(&self.0, "clusters", name)["cluster"]
+        let name = &find(&self.config, "contexts", &context.into())["context"]["cluster"];
+        &find(&self.config, "clusters", name)["cluster"]
     }
 
     /// Returns the contents of the private copy that Helm and kubectl read, in which `plugin`
-    /// replaces the user's `exec` section. Returns `None` for a user with an `auth-provider`,
-    /// because kubectl writes refreshed tokens back to the file and the old ones may stop working.
+    /// replaces the user's own login. Returns `None` if there are no contexts, as in a pod.
     pub(crate) fn to_copy(
         &self,
         context: &str,
         plugin: Option<Value>,
     ) -> Option<Zeroizing<String>> {
-        let mut user = self.user_of(context).clone();
-        if user["user"]["auth-provider"].is_object() || self.contexts().is_empty() {
+        if self.contexts().is_empty() {
             return None;
         }
-        if let Some(plugin) = plugin {
-            user["user"]["exec"] = plugin;
+
+        let mut user = self.user_of(context).clone();
+        if let Some(plugin) = plugin
+            && let Some(fields) = user["user"].as_object_mut()
+        {
+            fields.retain(|key, _| key != "auth-provider" && !CERTIFICATE_FIELDS.contains(&&**key));
+            fields.insert("exec".to_owned(), plugin);
         }
 
-        let mut copy = self.0.clone();
+        let mut copy = self.config.clone();
         copy["users"] = if user.is_null() { json!([]) } else { json!([user]) };
         Some(Zeroizing::new(copy.to_string()))
     }
@@ -226,32 +276,81 @@ fn find<'a>(config: &'a Value, list: &str, name: &Value) -> &'a Value {
     entries(config, list).find(|entry| entry["name"] == *name).unwrap_or(&Value::Null)
 }
 
-/// Makes a kubeconfig's relative paths absolute, like client-go's `ResolveLocalPaths`. An `exec`
-/// plugin's command counts as a path only if it contains a slash.
-fn make_absolute(config: &mut Value, file: &Path) {
-    let Ok(file) = std::path::absolute(file) else { return };
-    let Some(dir) = file.parent() else { return };
+fn has_token_or_password(user: &Value) -> bool {
+    has_any(user, &["token", "tokenFile", "username"])
+}
 
-    for cluster in config["clusters"].as_array_mut().into_iter().flatten() {
-        resolve_path(cluster, "/cluster/certificate-authority", dir);
-    }
+fn has_any(user: &Value, keys: &[&str]) -> bool {
+    keys.iter().any(|key| user[key].as_str().is_some_and(|value| !value.is_empty()))
+}
 
-    for user in config["users"].as_array_mut().into_iter().flatten() {
-        for key in ["client-certificate", "client-key", "tokenFile"] {
-            resolve_path(user, &format!("/user/{key}"), dir);
-        }
-        if user["user"]["exec"]["command"].as_str().is_some_and(|command| command.contains('/')) {
-            resolve_path(user, "/user/exec/command", dir);
+/// Where a kubeconfig has a relative path.
+struct RelativePath {
+    list: &'static str,
+    /// The entry's name.
+    entry: Value,
+    pointer: String,
+}
+
+impl RelativePath {
+    fn resolve(&self, config: &mut Value, file: &Path) {
+        if let Some(Value::String(path)) = config.pointer_mut(&self.pointer)
+            && let Ok(file) = std::path::absolute(file)
+        {
+            // Like kubectl, apply `..` without following symlinks.
+            let mut resolved = PathBuf::new();
+            for component in file.with_file_name(&*path).components() {
+                if component == Component::ParentDir {
+                    resolved.pop();
+                } else {
+                    resolved.push(component);
+                }
+            }
+            *path = resolved.to_string_lossy().into_owned();
         }
     }
 }
 
-fn resolve_path(entry: &mut Value, pointer: &str, dir: &Path) {
-    if let Some(Value::String(path)) = entry.pointer_mut(pointer)
-        && !path.is_empty()
-    {
-        *path = dir.join(&*path).to_string_lossy().into_owned();
+fn relative_paths(config: &Value) -> Vec<RelativePath> {
+    let mut paths = Vec::new();
+    for (list, field) in PATHS {
+        for (index, entry) in entries(config, list).enumerate() {
+            let Some(path) = entry.pointer(field).and_then(Value::as_str) else { continue };
+
+            let is_program_name = field == PLUGIN_COMMAND && !path.contains('/');
+            if !path.starts_with('/') && !is_program_name {
+                let pointer = format!("/{list}/{index}{field}");
+                paths.push(RelativePath { list, entry: entry["name"].clone(), pointer });
+            }
+        }
     }
+    paths
+}
+
+/// kubectl's complaint about a file may quote the credentials in it, so this only repeats the parts
+/// that can't contain any.
+fn rejection(reply: &CommandOutput) -> Failure {
+    static FILE: LazyLock<Regex> =
+        LazyLock::new(|| pattern(r#"error loading config file "([^"]*)": (.*)"#));
+    static HARMLESS: LazyLock<Regex> = LazyLock::new(|| {
+        pattern(r#"yaml: line \d+[a-z :]*|duplicate name "[^"]*"|is a directory|permission denied"#)
+    });
+
+    let Some(complaint) = FILE.captures(&reply.stderr) else {
+        return errors::from_output("kubectl config view", reply);
+    };
+
+    let mut message = format!("kubectl cannot read the kubeconfig `{}`", &complaint[1]);
+    if let Some(reason) = HARMLESS.find(&complaint[2]) {
+        message += &format!(": {}", reason.as_str().trim_end());
+    }
+    let view = Command::new(["kubectl", "--kubeconfig", &complaint[1], "config", "view"]);
+    Failure::new(ErrorKind::Unreachable, one_line(&message))
+        .hint(view.comment("prints the full error, which may quote credentials"))
+}
+
+fn unusable(text: String) -> Failure {
+    Failure::new(ErrorKind::Unreachable, text).hint("pass --kubeconfig PATH, or set KUBECONFIG")
 }
 
 pub(crate) fn list_contexts() -> Command {
@@ -269,83 +368,5 @@ pub(crate) fn suspect_context(failure: &mut Failure) {
         failure.hints.insert(0, check_context_hint());
     } else {
         failure.message += &format!("\n  first, {}", check_context_hint());
-    }
-}
-
-#[cfg(test)]
-#[expect(clippy::disallowed_methods, reason = "tests create their own fixture files")]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ignores_missing_files_but_rejects_invalid_ones() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = |name: &str, text: &str| {
-            let path = dir.path().join(name);
-            fs_err::write(&path, text).unwrap();
-            path
-        };
-        let good = file("good", "{\"kind\": Config, \"current-context\": a}");
-        let broken = file("broken", "a: [\n");
-        let list = file("list", "- a\n");
-        let missing = dir.path().join("missing");
-
-        let refused = |files: &[&PathBuf], in_a_pod| {
-            let files: Vec<PathBuf> = files.iter().map(|&file| file.clone()).collect();
-            require(&files, in_a_pod).err().map(|error| error.to_string())
-        };
-        assert_eq!(refused(&[&missing, &good], false), None);
-        assert_eq!(refused(&[&missing], true), None);
-        assert!(refused(&[&missing], false).unwrap().starts_with("no kubeconfig found (tried "));
-        assert!(refused(&[&good, &broken], true).unwrap().contains("not valid YAML"));
-        assert!(refused(&[&list], false).unwrap().ends_with(": not a YAML mapping"));
-        assert_eq!(Kubeconfig::read(&[missing, good]).current_context().as_deref(), Some("a"));
-    }
-
-    #[test]
-    fn merges_files_like_kubectl() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = |name: &str, server: &str, context: &str| {
-            let path = dir.path().join(name).join("config");
-            fs_err::create_dir_all(path.parent().unwrap()).unwrap();
-            let text = format!(
-                "current-context: {context}\n\
-                 clusters:\n- name: c\n  cluster: {{server: {server}, \
-                 certificate-authority: ca.crt}}\n\
-                 contexts:\n- name: {context}\n  context: {{cluster: c, user: {name}}}\n\
-                 users:\n- name: {name}\n  user: {{client-key: /k, tokenFile: t, \
-                 exec: {{command: aws}}}}\n\
-                 - name: plugin\n  user: {{exec: {{command: bin/login}}}}\n"
-            );
-            fs_err::write(&path, text).unwrap();
-            path
-        };
-
-        let merged =
-            Kubeconfig::read(&[file("a", "https://a", "one"), file("b", "https://b", "two")]);
-        assert_eq!(
-            (merged.current_context().unwrap().as_str(), merged.contexts().len()),
-            ("one", 2)
-        );
-        assert!(
-            merged.cluster("two").unwrap().starts_with("https://a (authority "),
-            "the first cluster `c` wins"
-        );
-
-        let here = dir.path().display().to_string();
-        let user = |name: &str| find(&merged.0, "users", &name.into())["user"].clone();
-        assert_eq!(
-            user("b"),
-            json!({
-                "client-key": "/k",
-                "tokenFile": format!("{here}/b/t"),
-                "exec": {"command": "aws"},
-            })
-        );
-        assert_eq!(user("plugin")["exec"]["command"], format!("{here}/a/bin/login"));
-        assert_eq!(
-            merged.0["clusters"][0]["cluster"]["certificate-authority"],
-            format!("{here}/a/ca.crt")
-        );
     }
 }

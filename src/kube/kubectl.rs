@@ -65,6 +65,12 @@ pub(super) fn proxy(target: &Target, socket: &Path) -> CommandSpec {
     call_without_namespace(target, &["proxy", "--unix-socket", &socket.to_string_lossy()])
 }
 
+/// Prints the merged kubeconfig with its credentials, and logs the name of each file.
+pub(super) fn view_config(target: &Target, flags: &[&str]) -> CommandSpec {
+    let args = [&["config", "view", "--output", "json", "--v", "6"], flags, &["--raw"]].concat();
+    CommandSpec { remote: None, ..call_without_namespace(target, &args) }
+}
+
 // Reading objects
 
 /// Reads objects of any kind by name, such as `pod/q-0`. Only requires the `get` permission.

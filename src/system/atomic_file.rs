@@ -1,16 +1,14 @@
 //! Atomic file writes: if mqctl is killed, a file has either its old contents or all of its new
-//! contents. Also creates temporary files for child processes.
+//! contents.
 
-use std::fs::{File, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::{self, Write as _};
-use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use tempfile::NamedTempFile;
 
-use super::process::guardian::Guardian;
 use crate::error::{ErrorKind, Failure};
 use crate::text::Command;
 use crate::text::printable::one_line;
@@ -101,44 +99,6 @@ fn create_sibling(path: &Path, mode: u32) -> io::Result<NamedTempFile> {
     tempfile::Builder::new().prefix("new-").rand_bytes(16).suffix(&suffix).make_in(dir, |path| {
         OpenOptions::new().read(true).write(true).create_new(true).mode(mode).open(path)
     })
-}
-
-/// A private temporary file for child processes.
-///
-/// On Linux the file is unlinked immediately, and children open it through mqctl's file descriptor,
-/// so nothing is left behind if mqctl is killed. Elsewhere, a guardian removes it.
-#[derive(Debug)]
-pub(crate) struct TemporaryFile {
-    path: PathBuf,
-    /// Keeps the file descriptor open.
-    _file: File,
-    _guardian: Option<Guardian>,
-}
-
-impl TemporaryFile {
-    #[expect(clippy::disallowed_methods, reason = "I/O boundary: checks whether /proc exists")]
-    pub(crate) fn new(name: &str, text: &str) -> Result<Self> {
-        let dir = std::env::temp_dir();
-        let (mut file, name) = create_sibling(&dir.join(name), 0o600)
-            .with_context(|| format!("cannot write to `{}`", dir.display()))?
-            .into_parts();
-        name.close()?;
-
-        let mut path =
-            PathBuf::from(format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd()));
-        let mut guardian = None;
-        if !path.exists() {
-            path = guardian.insert(Guardian::new()?).path().to_path_buf();
-            file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
-        }
-
-        file.write_all(text.as_bytes())?;
-        Ok(Self { path, _file: file, _guardian: guardian })
-    }
-
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
-    }
 }
 
 #[cfg(test)]

@@ -18,17 +18,6 @@ pub(crate) fn sha256_prefix<'a>(
 }
 
 /// Returns the SHA-256 hash of all chunks in hexadecimal, as `sha256sum` prints it.
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-pub(crate) fn checksum(chunks: impl IntoIterator<Item = Vec<u8>>) -> String {
-    let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
-    for chunk in chunks {
-        hash.update(&chunk);
-    }
-    hex::encode(hash.finish())
-}
-
-/// The fallback for platforms built without ring.
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 pub(crate) fn checksum(chunks: impl IntoIterator<Item = Vec<u8>>) -> String {
     hex::encode(chunks.into_iter().fold(Sha256::new(), Sha256::chain_update).finalize())
 }

@@ -1,79 +1,133 @@
-//! Identifies this process and checks whether another mqctl process is still running, using /proc.
-//! Without /proc, a lease holder is never considered dead.
+//! Identifies this process, and checks whether another mqctl process is still running.
 
-use super::digest;
+use std::path::Path;
+use std::sync::LazyLock;
 
-/// Enough information to check later whether a process is still running. `machine` and `started`
-/// are empty on systems without `/proc`.
+use nix::errno::Errno;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::signal::kill;
+use nix::unistd::{Pid, gethostname};
+
+use super::process::{CommandRunner, CommandSpec, Program};
+use super::{clock, digest};
+
+/// Enough information to check later whether a process is still running.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessIdentity {
-    /// A digest of the boot ID and PID namespace. PIDs are only comparable if both match.
+    /// A digest of the boot and the PID namespace, or empty if they're unknown. PIDs are only
+    /// comparable if both match.
     pub machine: String,
     pub pid: String,
-    /// The process start time in clock ticks, which guards against PID reuse.
+    /// A time in the life of the process, in nanoseconds. It tells apart processes that share a PID.
     pub started: String,
 }
 
 /// Returns this process's identity, which is recorded in the Lease.
 pub(crate) fn current_process() -> ProcessIdentity {
-    let pid = std::process::id().to_string();
-    let started = start_time(&pid).unwrap_or_default();
-    ProcessIdentity { machine: boot_id().unwrap_or_default(), pid, started }
+    static CURRENT: LazyLock<ProcessIdentity> = LazyLock::new(|| ProcessIdentity {
+        machine: machine_id(Path::new("/proc"), "sysctl").unwrap_or_default(),
+        pid: std::process::id().to_string(),
+        started: clock::now().as_nanosecond().to_string(),
+    });
+    CURRENT.clone()
 }
 
-/// Whether a local process has exited. Returns false for a process from another machine, container
-/// or boot, since those can't be checked.
+/// Whether a process is known to have exited. That can't be known if it ran on another machine, in
+/// another container or before a reboot, or if its PID has been reused.
 pub(crate) fn has_exited(process: &ProcessIdentity) -> bool {
-    let is_here = boot_id().is_some_and(|machine| machine == process.machine);
-    is_here && start_time(&process.pid).as_deref() != Some(&process.started)
+    let is_here = !process.machine.is_empty() && process.machine == current_process().machine;
+    is_here && is_unused_pid(&process.pid)
 }
 
-/// Whether `process` is the current process. Always false without /proc.
 pub(crate) fn is_current(process: &ProcessIdentity) -> bool {
-    !process.machine.is_empty() && *process == current_process()
+    *process == current_process()
 }
 
-/// Identifies the current boot and PID namespace. The same PID refers to a different process after
-/// a reboot or in another container.
-fn boot_id() -> Option<String> {
-    let boot = read("/proc/sys/kernel/random/boot_id")?;
-    let namespace = fs_err::read_link("/proc/self/ns/pid").ok()?;
-    Some(digest::sha256_prefix([boot.as_bytes(), namespace.as_os_str().as_encoded_bytes()], 12))
-}
-
-/// Returns a process's start time in clock ticks since boot (proc(5), field 22 of `stat`), or
-/// `None` if it has exited, even if it hasn't been reaped yet.
-fn start_time(pid: &str) -> Option<String> {
-    let stat = read(&format!("/proc/{}/stat", pid.parse::<u32>().ok()?))?;
-
-    // The fields follow the program name, which is in parentheses and may itself contain spaces and
-    // parentheses.
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
-    let state = fields.next()?;
-    if state == "Z" || state == "X" { None } else { fields.nth(18).map(str::to_owned) }
+/// Whether the text is a PID that no process on this machine has, whoever it might belong to.
+pub(crate) fn is_unused_pid(pid: &str) -> bool {
+    pid.parse().is_ok_and(|pid| pid > 0 && kill(Pid::from_raw(pid), None) == Err(Errno::ESRCH))
 }
 
 pub(crate) fn host_name() -> Option<String> {
-    read("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned())
+    gethostname().ok()?.into_string().ok()
+}
+
+/// macOS starts processes with a limit of 256 open files, which parallel requests or the clients of
+/// `mqctl connect` can exhaust.
+pub(crate) fn raise_file_limit() {
+    /// `OPEN_MAX` on macOS.
+    const WANTED: nix::libc::rlim_t = 10_240;
+
+    if let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) {
+        setrlimit(Resource::RLIMIT_NOFILE, soft.max(WANTED).min(hard), hard).ok();
+    }
+}
+
+/// There's no portable source for this. A host name isn't unique, and mistaking another machine for
+/// this one would take the Lease from a running process.
+fn machine_id(proc: &Path, sysctl: &str) -> Option<String> {
+    let id = linux_boot_and_namespace(proc).or_else(|| macos_boot(sysctl))?;
+    Some(digest::sha256_prefix([id.as_bytes()], 16))
 }
 
 #[expect(clippy::disallowed_methods, reason = "I/O boundary: reads /proc")]
-fn read(file: &str) -> Option<String> {
-    std::fs::read_to_string(file).ok()
+fn linux_boot_and_namespace(proc: &Path) -> Option<String> {
+    let boot = fs_err::read_to_string(proc.join("sys/kernel/random/boot_id")).ok()?;
+    let namespace = fs_err::read_link(proc.join("self/ns/pid")).ok()?;
+    Some(format!("{boot}{}", namespace.display()))
+}
+
+/// macOS has no PID namespaces.
+fn macos_boot(sysctl: &str) -> Option<String> {
+    let call = CommandSpec::new(Program::Named(sysctl.to_owned()), ["-n", "kern.bootsessionuuid"]);
+    let reply = CommandRunner::default().run(&call).ok()?;
+
+    let id = reply.stdout.trim();
+    (reply.success() && !id.is_empty()).then(|| id.to_owned())
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests create their own fixture files")]
 mod tests {
     use super::*;
 
+    /// Above the highest possible PID.
+    const UNUSED_PID: &str = "4194305";
+
     #[test]
-    fn distinguishes_running_and_ended_processes() {
-        let this = current_process();
-        assert!(!this.machine.is_empty() && !this.started.is_empty(), "{this:?}");
-        assert!(!has_exited(&this));
-        let used_again = ProcessIdentity { started: "1".to_owned(), ..this.clone() };
-        assert!(has_exited(&used_again), "the PID was reused");
-        let elsewhere = ProcessIdentity { machine: "another".to_owned(), ..used_again };
-        assert!(!has_exited(&elsewhere), "a process on another machine cannot be checked");
+    fn only_a_pid_without_a_process_is_unused() {
+        assert!(is_unused_pid(UNUSED_PID));
+        for pid in [&current_process().pid, "1", "0", "-4194305", "", "x"] {
+            assert!(!is_unused_pid(pid), "{pid}");
+        }
+    }
+
+    #[test]
+    fn never_declares_a_process_on_another_machine_dead() {
+        for machine in ["another", ""] {
+            let (machine, pid) = (machine.to_owned(), UNUSED_PID.to_owned());
+            assert!(!has_exited(&ProcessIdentity { machine, pid, ..current_process() }));
+        }
+    }
+
+    #[test]
+    fn tells_containers_on_one_host_apart() {
+        let [first, second] = ["pid:[1]", "pid:[2]"].map(|namespace| {
+            let proc = tempfile::tempdir().unwrap();
+            for dir in ["sys/kernel/random", "self/ns"] {
+                fs_err::create_dir_all(proc.path().join(dir)).unwrap();
+            }
+            fs_err::write(proc.path().join("sys/kernel/random/boot_id"), "boot").unwrap();
+            std::os::unix::fs::symlink(namespace, proc.path().join("self/ns/pid")).unwrap();
+            machine_id(proc.path(), "false").unwrap()
+        });
+        assert_ne!(first, second);
+    }
+
+    #[test]
+    fn asks_sysctl_without_proc() {
+        let with = |sysctl| machine_id(Path::new("/nonexistent"), sysctl);
+        assert!(with("echo").is_some());
+        assert_eq!([with("true"), with("false"), with("no-such-program")], [None, None, None]);
     }
 }

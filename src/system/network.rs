@@ -100,7 +100,7 @@ impl LocalPort {
 
         // On macOS and BSD, the bind would succeed and steal clients from a server listening on all
         // addresses.
-        let is_taken = !cfg!(target_os = "linux") && connect_local(preferred).is_ok();
+        let is_taken = connect_local(preferred).is_ok();
         let listener = if is_taken { bind(ANY) } else { bind(preferred).or_else(|_| bind(ANY)) }?;
 
         listener.set_nonblocking(true)?;

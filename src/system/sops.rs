@@ -6,9 +6,8 @@ use anyhow::{Result, anyhow, ensure};
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use super::atomic_file::TemporaryFile;
 use super::input_file::{self, Kind};
-use super::process::{CommandRunner, CommandSpec, Program, StdinPart};
+use super::process::{CommandRunner, CommandSpec, PrivateFile, Program, StdinPart};
 use super::yaml;
 use crate::error::{ErrorKind, Failure};
 use crate::text::printable::one_line;
@@ -41,7 +40,7 @@ pub(super) fn with_content(path: &Path, plain: &str) -> Result<Zeroizing<String>
 
     // Work on a copy. SOPS overwrites files in place, so an interruption could destroy the
     // original.
-    let copy = TemporaryFile::new("secrets", &input_file::read_text(path, Kind::Secrets)?)?;
+    let copy = PrivateFile::new("secrets", &input_file::read_text(path, Kind::Secrets)?)?;
     for (key, value) in
         new.as_object().into_iter().flatten().filter(|(key, value)| old[key] != **value)
     {

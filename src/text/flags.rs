@@ -15,15 +15,15 @@ struct Flags {
 }
 
 const KUBECTL: Flags = Flags {
-    switches: "--all-namespaces --attach --client --follow --force --force-conflicts --ignore-errors \
-               --ignore-not-found --list --overwrite --prefix --previous --rm \
-               --server-side --show-labels --show-managed-fields --stdin --timestamps --tty",
+    switches: "--all-namespaces --attach --client --flatten --follow --force --force-conflicts \
+               --ignore-errors --ignore-not-found --list --minify --overwrite --prefix --previous \
+               --rm --server-side --show-labels --show-managed-fields --stdin --timestamps --tty",
     before_value: "--address --cert --container --context --field-manager --field-selector \
                    --filename --for --from-file --from-literal --grace-period --image --key \
                    --kubeconfig --max-unavailable --namespace --output --overrides --patch \
                    --patch-file --raw --replicas --resource --restart --role \
                    --selector --serviceaccount --sort-by \
-                   --tail --timeout --to-revision --type --unix-socket --verb",
+                   --tail --timeout --to-revision --type --unix-socket --v --verb",
     joined: "--cascade --dry-run --for --force-conflicts --from-env-file \
              --from-file --interactive --name --output --patch --port --replicas --selector \
              --since --since-time --tail --timeout --type --validate --wait",

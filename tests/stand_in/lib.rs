@@ -35,6 +35,7 @@ mod cluster;
 mod controller;
 mod display;
 mod helm;
+mod kubeconfig;
 mod kubectl;
 mod lease;
 mod logs;
@@ -48,7 +49,7 @@ use std::process::ExitCode;
 
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::signal::{SigSet, Signal, kill};
-use nix::unistd::{Pid, getppid};
+use nix::unistd::getppid;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -97,7 +98,13 @@ pub fn run() -> ExitCode {
         proxy::serve(&world, &call);
         return ExitCode::SUCCESS;
     }
-    let reply = handle(&world, &call);
+
+    // These only ask about the local machine, so they stay out of the transcripts.
+    let reply = match (call.program.as_str(), &call.words()[..]) {
+        ("kubectl", ["config", "view", ..]) => kubeconfig::view(&call),
+        ("sysctl", ["-n", "kern.bootsessionuuid"]) => Reply::success("this boot\n"),
+        _ => handle(&world, &call),
+    };
 
     // The caller may be gone.
     std::io::stdout()
@@ -242,15 +249,7 @@ fn kill_caller_if_arranged(file: &Path, call: &Call) {
 
     // Only one of several concurrent calls manages to remove the file.
     if is_due && fs::remove_file(file).is_ok() {
-        // The proxy runs under a guardian process.
-        let caller = if call.is_request { parent_of(getppid()) } else { getppid() };
-        kill(caller, Signal::SIGKILL).unwrap();
+        kill(getppid(), Signal::SIGKILL).unwrap();
         std::process::exit(137);
     }
-}
-
-fn parent_of(process: Pid) -> Pid {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
-    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:")).unwrap();
-    Pid::from_raw(parent.trim().parse().unwrap())
 }

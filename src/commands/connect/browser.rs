@@ -5,13 +5,10 @@ use super::endpoint::{ClientLogin, Endpoint};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Profile;
-use crate::system::process::CommandRunner;
+use crate::system::process::{CommandRunner, Program};
 use crate::system::secret::Secret;
 use crate::text::mqctl;
 use crate::ui::output;
-
-/// The command that opens a URL, unless `BROWSER` is set.
-const OPEN: &str = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
 
 /// Commands that copy stdin to the clipboard on macOS, Wayland, X11 and WSL.
 const COPY: [(&str, &[&str]); 5] = [
@@ -43,7 +40,7 @@ pub(super) fn open(
         COPY.iter().any(|(program, args)| CommandRunner::start_detached(program, args, password));
 
     let url = management.url(login.without_password());
-    let browser = context.variable("BROWSER").unwrap_or_else(|| OPEN.to_owned());
+    let browser = context.variable("BROWSER").unwrap_or_else(|| default_opener(context));
     let is_opened = CommandRunner::start_detached(&browser, &[url.as_str()], "");
 
     let open = if is_opened { "Opened" } else { "Open" };
@@ -61,4 +58,10 @@ pub(super) fn open(
         };
         output::print_hint(show.comment("prints the password"));
     }
+}
+
+/// Linux desktops have `xdg-open`, and macOS has `open`.
+fn default_opener(context: &Context) -> String {
+    let has_xdg = context.tools.require_installed(&Program::Named("xdg-open".to_owned())).is_ok();
+    if has_xdg { "xdg-open" } else { "open" }.to_owned()
 }

@@ -25,7 +25,7 @@ use crate::profile::exposure::ExposedPort;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::users::ApplicationUser;
 use crate::system::clock::interruptible_sleep;
-use crate::system::process::{self, Output};
+use crate::system::process;
 use crate::system::secret::{Secret, SecretKind};
 use crate::text::mqctl;
 use crate::ui::document::Document;
@@ -134,8 +134,6 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
                 program,
                 arguments,
                 &variables(&endpoints, login, ca_file),
-                None,
-                Output::Unchanged,
             );
         }
 

@@ -9,14 +9,13 @@ use anyhow::{Context as _, Result};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
-use tempfile::TempDir;
 
 use super::{call_without_cluster, hidden_values};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::tools::Tools;
 use crate::system::input_file::{self, Kind};
-use crate::system::process::{CommandOutput, StdinPart};
+use crate::system::process::{CommandOutput, PrivateDir, StdinPart};
 use crate::system::secret::in_values::at_mut;
 use crate::system::yaml;
 use crate::text::printable::one_line;
@@ -137,13 +136,13 @@ impl ValuesFile {
 
 struct Parser<'a> {
     tools: &'a Tools,
-    chart: TempDir,
+    chart: PrivateDir,
 }
 
 impl<'a> Parser<'a> {
     #[expect(clippy::disallowed_methods, reason = "I/O boundary: writes a temporary chart")]
     fn new(tools: &'a Tools) -> Result<Self> {
-        let chart = tempfile::tempdir()?;
+        let chart = PrivateDir::new()?;
         let templates = chart.path().join("templates");
         fs_err::create_dir_all(&templates)?;
 

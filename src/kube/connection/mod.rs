@@ -17,15 +17,13 @@ use super::read::{Read, Reason};
 use super::target::Target;
 use super::{errors, kubectl};
 use crate::error::{ErrorKind, Failure};
-use crate::system::atomic_file::TemporaryFile;
 use crate::system::clock::{self, Stopwatch};
 use crate::system::http::{self, Request, Response};
 use crate::system::parallel::lock;
-use crate::system::process::guardian::Guardian;
-use crate::system::process::{CommandRunner, Program};
+use crate::system::process::{CommandRunner, PrivateFile, Program, Server};
 use crate::text::printable::one_line;
 use crate::ui::spinner::Spinner;
-use login::Login;
+use login::{Login, Source};
 use resources::Resource;
 use retry::Link;
 
@@ -45,6 +43,7 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(30);
 pub(crate) struct Settings {
     /// `--kubeconfig`.
     pub(crate) kubeconfig_flag: Option<PathBuf>,
+    /// Where kubectl looks for its kubeconfig, unless a wrapper script says otherwise.
     pub(crate) kubeconfig_files: Vec<PathBuf>,
     /// `--timeout`.
     pub(crate) timeout: Option<Duration>,
@@ -72,7 +71,7 @@ pub(super) struct Connection {
 enum Proxy {
     #[default]
     Stopped,
-    Running(Arc<Guardian>),
+    Running(Arc<Server>),
     Failed(Failure, Stopwatch),
 }
 
@@ -103,11 +102,11 @@ impl Connection {
         };
         let context = target.context_name();
 
-        let plugin = kubeconfig.credential_plugin(context);
-        let login = plugin.map(|plugin| Login::start(plugin, runner, settings)).transpose()?;
+        let source = Source::of(kubeconfig, &target);
+        let login = source.map(|source| Login::start(source, runner, settings)).transpose()?;
         let own_plugin = login.as_deref().map(Login::plugin_for_children).transpose()?;
         let runner = match kubeconfig.to_copy(context, own_plugin) {
-            Some(text) => runner.with_kubeconfig(TemporaryFile::new("mqctl-kubeconfig", &text)?),
+            Some(text) => runner.with_kubeconfig(PrivateFile::new("mqctl-kubeconfig", &text)?),
             None => runner.clone(),
         };
 
@@ -183,7 +182,7 @@ impl Connection {
         let sent = Stopwatch::start();
 
         let response =
-            match http::send(proxy.path(), &Request { path, ..request.clone() }, gives_up) {
+            match http::send(&proxy.socket(), &Request { path, ..request.clone() }, gives_up) {
                 Ok(response) => response,
                 Err(error) if error.kind() == std::io::ErrorKind::TimedOut => {
                     return Err(Failure::new(ErrorKind::TimedOut, errors::NOT_RESPONDING));
@@ -215,7 +214,7 @@ impl Connection {
     }
 
     /// Returns the proxy, starting it if it isn't running. Concurrent callers share one attempt.
-    fn proxy(&self) -> Result<Arc<Guardian>, Failure> {
+    fn proxy(&self) -> Result<Arc<Server>, Failure> {
         let asked = Stopwatch::start();
         let mut slot = lock(&self.proxy);
         match &*slot {
@@ -234,14 +233,13 @@ impl Connection {
         started
     }
 
-    fn start_proxy(&self) -> Result<Guardian, Failure> {
+    fn start_proxy(&self) -> Result<Server, Failure> {
         self.runner.require_installed(&Program::Kubectl).map_err(Failure::from_error)?;
-        let proxy =
-            Guardian::of_server(&self.runner, |socket| kubectl::proxy(&self.target, socket))
-                .map_err(Failure::from_error)?;
+        let proxy = Server::start(&self.runner, |socket| kubectl::proxy(&self.target, socket))
+            .map_err(Failure::from_error)?;
 
         let started = Stopwatch::start();
-        while UnixStream::connect(proxy.path()).is_err() {
+        while UnixStream::connect(proxy.socket()).is_err() {
             if let Some(output) = proxy.exit_within(Duration::from_millis(2)) {
                 return Err(errors::explain(&output));
             }

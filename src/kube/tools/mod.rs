@@ -13,6 +13,7 @@ use super::connection::{Connection, Settings};
 use super::kubeconfig::Kubeconfig;
 use super::lease::HeldLease;
 use super::target::Target;
+use crate::error::Failure;
 use crate::system::clock;
 use crate::system::parallel::{self, lock};
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program, Retry};
@@ -28,7 +29,7 @@ pub(crate) struct Tools {
     /// For programs that don't use a cluster.
     pub(crate) local: CommandRunner,
     pub(crate) settings: Settings,
-    kubeconfig: OnceLock<Kubeconfig>,
+    kubeconfig: OnceLock<Result<Kubeconfig, Failure>>,
     /// By kube context. Only `init` may use more than one.
     connections: Mutex<BTreeMap<Option<String>, Arc<Connection>>>,
     /// The Leases that this process must still hold in order to change anything.
@@ -55,8 +56,16 @@ impl Tools {
 
     /// Returns the kubeconfig. It's read only once, so switching contexts or editing the file can't
     /// redirect this run to another cluster.
+    pub(crate) fn require_kubeconfig(&self) -> Result<&Kubeconfig, Failure> {
+        let Settings { kubeconfig_flag, kubeconfig_files, .. } = &self.settings;
+        let read = || Kubeconfig::read(&self.local, kubeconfig_flag.as_ref(), kubeconfig_files);
+        self.kubeconfig.get_or_init(read).as_ref().map_err(Failure::clone)
+    }
+
+    /// Treats an unreadable kubeconfig as empty, since many commands work offline. Every attempt to
+    /// connect reports the error.
     pub(crate) fn kubeconfig(&self) -> &Kubeconfig {
-        self.kubeconfig.get_or_init(|| Kubeconfig::read(&self.settings.kubeconfig_files))
+        self.require_kubeconfig().unwrap_or(Kubeconfig::EMPTY)
     }
 
     pub(super) fn connection(&self, context: Option<&str>) -> Result<Arc<Connection>> {
@@ -66,7 +75,8 @@ impl Tools {
             return Ok(Arc::clone(connection));
         }
 
-        let connection = Connection::new(&self.local, &self.settings, self.kubeconfig(), context)?;
+        let kubeconfig = self.require_kubeconfig()?;
+        let connection = Connection::new(&self.local, &self.settings, kubeconfig, context)?;
         Ok(Arc::clone(connections.entry(key).or_insert(Arc::new(connection))))
     }
 

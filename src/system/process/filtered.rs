@@ -6,6 +6,7 @@ use std::thread::JoinHandle;
 
 use duct::Expression;
 
+use super::spawn;
 use crate::text::printable::printable;
 
 /// The threads that copy a program's output. They finish once the program exits and its expression
@@ -14,8 +15,8 @@ pub(super) struct Filters([JoinHandle<io::Result<()>>; 2]);
 
 impl Filters {
     pub(super) fn attach(expression: &Expression) -> io::Result<(Expression, Self)> {
-        let (stdout, stdout_of_child) = io::pipe()?;
-        let (stderr, stderr_of_child) = io::pipe()?;
+        let (stdout, stdout_of_child) = spawn::pipe()?;
+        let (stderr, stderr_of_child) = spawn::pipe()?;
 
         let filters = Self([
             std::thread::spawn(|| copy(stdout, io::stdout())),

@@ -1,125 +1,122 @@
-//! Removes a private file or socket, and stops the server behind it, however mqctl ends.
+//! Stops mqctl's child processes and removes its private directories, however mqctl ends. An orphan
+//! could change the cluster at the same time as the next run, and a directory may hold credentials.
 //!
-//! A killed process can't clean up, so a second copy of mqctl does. It waits for its standard input
-//! to close, which the kernel guarantees on every platform. It has its own process group, so Ctrl-C
-//! leaves the server running for the calls that wrap up.
+//! A killed process can't clean up, so `guardian.sh` does. It waits for its standard input to
+//! close, which the kernel guarantees on every platform. Because it's a shell in its own process
+//! group, it survives both Ctrl-C and `killall -9 mqctl`.
 
-use std::fs::Permissions;
-use std::io::{self, PipeWriter};
-use std::os::unix::fs::PermissionsExt as _;
-use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
+use std::io::{self, PipeWriter, Write as _};
+use std::path::Path;
+use std::sync::Mutex;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use command_fds::{CommandFdExt as _, FdMapping};
 use duct::{Expression, Handle};
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::getpid;
 
-use super::{CommandOutput, CommandRunner, CommandSpec, into_text, tied};
+use super::spawn;
+use crate::system::parallel::lock;
 
-/// As the first argument, tells mqctl to act as a guardian.
-const MARK: &str = "--guard-directory";
-/// The only entry in a guarded directory.
-const ENTRY: &str = "private";
-/// A socket's whole path is limited to 104 bytes on macOS.
-const MAX_PARENT_LENGTH: usize = 70;
+/// Registers its own process with the guardian, and then becomes the program in its arguments.
+const LAUNCHER: &str = r#"echo "watch tree:$$" >&7 && exec "$@" 7>&-"#;
+const LIFELINE_DESCRIPTOR: i32 = 7;
+/// The shell starts its own error messages with this.
+const LAUNCHER_NAME: &str = "mqctl-launcher";
 
-#[derive(Debug)]
-pub(crate) struct Guardian {
-    path: PathBuf,
+static GUARDIAN: Mutex<Option<Guardian>> = Mutex::new(None);
+
+struct Guardian {
     process: Handle,
-    lifeline: Option<PipeWriter>,
+    lifeline: PipeWriter,
 }
 
 impl Guardian {
-    /// Guards a path at which mqctl itself creates a file or socket.
-    pub(crate) fn new() -> Result<Self> {
-        Self::start(|dir| Ok(tied::this_program([MARK, dir])?))
-    }
+    fn start() -> io::Result<Self> {
+        let (input, lifeline) = spawn::pipe()?;
+        let shell = spawn::command("/bin/sh", ["-c", include_str!("guardian.sh")]);
+        let shell = spawn::in_own_group(&shell).stdin_file(input).stdout_null().stderr_null();
 
-    /// Runs a server. `server` is passed the path for its socket.
-    pub(crate) fn of_server(
-        runner: &CommandRunner,
-        server: impl FnOnce(&Path) -> CommandSpec,
-    ) -> Result<Self> {
-        Self::start(|dir| {
-            let call = server(&Path::new(dir).join(ENTRY));
-            let args = runner.arguments(&call)?;
-            let own_args = [MARK, dir, call.program.name()].into_iter();
-            let guardian = tied::this_program(own_args.chain(args.iter().map(String::as_str)))?;
-            Ok(runner.with_environment(guardian, &call))
-        })
-    }
-
-    fn start(command: impl FnOnce(&str) -> Result<Expression>) -> Result<Self> {
-        let mut parent = std::env::temp_dir();
-        if parent.as_os_str().len() > MAX_PARENT_LENGTH || !parent.is_dir() {
-            parent = "/tmp".into();
-        }
-        let dir = tempfile::Builder::new()
-            .prefix("mqctl-")
-            .permissions(Permissions::from_mode(0o700))
-            .tempdir_in(&parent)
-            .with_context(|| format!("cannot write to `{}`; set TMPDIR", parent.display()))?;
-
-        let (input, lifeline) = io::pipe()?;
-        let process = command(&dir.path().to_string_lossy())?
-            .before_spawn(|command| {
-                command.process_group(0);
-                Ok(())
-            })
-            .stdin_file(input)
-            .stdout_null()
-            .stderr_capture()
-            .unchecked()
-            .start()?;
-        Ok(Self { path: dir.keep().join(ENTRY), process, lifeline: Some(lifeline) })
-    }
-
-    /// The path is in a directory that only this user can open.
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
-    }
-
-    /// Returns the server's error output if it has exited, or does so within `limit`.
-    pub(crate) fn exit_within(&self, limit: Duration) -> Option<CommandOutput> {
-        let output = self.process.wait_timeout(limit).ok()??;
-        Some(CommandOutput::failed(into_text(output.stderr.clone()).as_str()))
+        let process = spawn::start(&shell.unchecked())
+            .map_err(|error| io::Error::other(format!("cannot run /bin/sh: {}", error.kind())))?;
+        Ok(Self { process, lifeline })
     }
 }
 
-impl Drop for Guardian {
+/// Passes the guardian's input to `action`, starting the guardian if it isn't running.
+fn with_lifeline<T>(action: impl FnOnce(&PipeWriter) -> io::Result<T>) -> io::Result<T> {
+    let mut slot = lock(&GUARDIAN);
+    match &*slot {
+        Some(guardian) if guardian.process.try_wait()?.is_none() => action(&guardian.lifeline),
+        _ => action(&slot.insert(Guardian::start()?).lifeline),
+    }
+}
+
+/// Cleans up now, so that nothing is left by the time mqctl exits.
+pub(crate) fn dismiss() {
+    let guardian = lock(&GUARDIAN).take();
+    if let Some(Guardian { process, lifeline }) = guardian {
+        drop(lifeline);
+        process.wait_timeout(Duration::from_secs(2)).ok();
+    }
+}
+
+/// Builds a command that the guardian knows about before it runs. If mqctl registered it afterward
+/// and died in between, Helm would carry on and read its empty input as "no values".
+pub(super) fn launch(program: &str, args: &[String]) -> io::Result<Expression> {
+    let own_args = ["-c", LAUNCHER, LAUNCHER_NAME, program].map(str::to_owned);
+    let launcher = spawn::command("/bin/sh", own_args.iter().chain(args));
+
+    let lifeline = with_lifeline(PipeWriter::try_clone)?;
+    Ok(launcher.before_spawn(move |command| {
+        let parent_fd = lifeline.try_clone()?.into();
+        let mapping = FdMapping { parent_fd, child_fd: LIFELINE_DESCRIPTOR };
+        command.fd_mappings(vec![mapping]).map(drop).map_err(io::Error::other)
+    }))
+}
+
+/// Returns the reason if this is the error output of a launcher that couldn't run its program.
+pub(super) fn launch_error(stderr: &str) -> Option<&str> {
+    stderr.strip_prefix(LAUNCHER_NAME)?.trim_end().rsplit(": ").next()
+}
+
+/// An item on the guardian's list. Dropping this takes it off the list.
+#[derive(Debug)]
+pub(super) struct Watch(String);
+
+impl Watch {
+    pub(super) fn process(pid: u32) -> io::Result<Self> {
+        Self::new(format!("process:{pid}"))
+    }
+
+    /// A process from [`launch`], which has put itself on the list, and its descendants.
+    pub(super) fn launched(pid: u32) -> Self {
+        Self(format!("tree:{pid}"))
+    }
+
+    pub(super) fn directory(path: &Path) -> io::Result<Self> {
+        // The guardian would read a different path, and remove that.
+        let text = path.to_str().filter(|text| !text.contains('\n'));
+        Self::new(format!("directory:{}", text.ok_or(io::ErrorKind::InvalidFilename)?))
+    }
+
+    fn new(item: String) -> io::Result<Self> {
+        let watch = Self(item);
+        watch.send("watch")?;
+        Ok(watch)
+    }
+
+    pub(super) fn kill(&self) -> io::Result<()> {
+        self.send("kill")
+    }
+
+    fn send(&self, verb: &str) -> io::Result<()> {
+        // A single write can't be interleaved with a launcher's.
+        let line = format!("{verb} {}\n", self.0);
+        with_lifeline(|mut lifeline| lifeline.write_all(line.as_bytes()))
+    }
+}
+
+impl Drop for Watch {
     fn drop(&mut self) {
-        drop(self.lifeline.take());
-        self.exit_within(Duration::from_secs(1));
+        self.send("forget").ok();
     }
-}
-
-/// Acts as a guardian if this process was spawned to be one. Otherwise returns `None`.
-#[expect(clippy::disallowed_methods, reason = "I/O boundary: removes the guarded path")]
-pub(crate) fn become_guardian(args: &[String]) -> Option<std::process::ExitCode> {
-    let [mark, dir, server @ ..] = args else { return None };
-    if mark != MARK {
-        return None;
-    }
-
-    let (ended, first_end) = std::sync::mpsc::channel();
-    if let [program, args @ ..] = server {
-        let server = tied::command(program, args).stdin_null();
-        let ended = ended.clone();
-        std::thread::spawn(move || ended.send(server.run().map(drop)));
-    }
-    std::thread::spawn(move || ended.send(io::copy(&mut io::stdin(), &mut io::sink()).map(drop)));
-    first_end.recv().ok();
-
-    // A server that is just starting may create its socket between the two removals.
-    for _ in 0..2 {
-        std::fs::remove_file(Path::new(dir).join(ENTRY)).ok();
-        std::fs::remove_dir(dir).ok();
-    }
-
-    // Kill the whole group, because the server may be a wrapper script with children of its own.
-    killpg(getpid(), Signal::SIGKILL).ok();
-    Some(std::process::ExitCode::FAILURE)
 }

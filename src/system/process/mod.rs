@@ -5,43 +5,49 @@ use std::fmt;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Result;
 use duct::Expression;
+use nix::unistd::{AccessFlags, access};
 use zeroize::Zeroizing;
 
-use super::atomic_file::TemporaryFile;
 use super::character_codes;
 use super::clock::Stopwatch;
 use super::secret::SecretStore;
-use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::text::{Command, Text, flags, printable};
 use crate::ui::output;
 use crate::ui::spinner::Spinner;
 
 use capture::Capture;
+use child::Child;
+pub(crate) use private_dir::{PrivateDir, PrivateFile};
 pub use remote::{Remote, Retry};
+pub(crate) use server::Server;
+pub use spawn::remove_from_env;
 use stdin::OpenInput;
 pub(crate) use stdin::compress;
 pub use stdin::{Stdin, StdinPart, StdinSource};
 pub(crate) use user_programs::Output;
 
 mod capture;
+mod child;
 mod exit_status;
 mod filtered;
 pub(crate) mod guardian;
 mod pipe;
 pub(crate) mod pod_shell;
+mod private_dir;
 pub(crate) mod recording;
 mod remote;
+mod server;
+mod spawn;
 mod stdin;
 mod stream;
 #[cfg(test)]
 mod tests;
-pub(crate) mod tied;
 mod user_programs;
 
 /// On Ctrl-C, the terminal sends this to child processes too.
@@ -55,9 +61,17 @@ const WAIT_SLICE: Duration = Duration::from_millis(200);
 const MAX_POD_OUTPUT: u64 = 256 << 20;
 const MAX_ERROR_OUTPUT: u64 = 16 << 20;
 
-/// Environment variables that hold profile secrets and are withheld from child processes. The list
-/// is global, like the environment itself, so it also covers code that creates its own runner.
-static WITHHELD: Mutex<Vec<String>> = Mutex::new(Vec::new());
+/// These would give Helm another cluster or identity than kubectl, so Helm never sees them.
+pub(crate) const HELM_OVERRIDES: [&str; 8] = [
+    "HELM_KUBEAPISERVER",
+    "HELM_KUBEASGROUPS",
+    "HELM_KUBEASUSER",
+    "HELM_KUBECAFILE",
+    "HELM_KUBECONTEXT",
+    "HELM_KUBEINSECURE_SKIP_TLS_VERIFY",
+    "HELM_KUBETLS_SERVER_NAME",
+    "HELM_KUBETOKEN",
+];
 
 /// A program that mqctl starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -168,6 +182,16 @@ impl CommandSpec {
         Err(Failure::new(ErrorKind::Mismatch, message))
     }
 
+    /// Starts an expression from `CommandRunner::without_input`.
+    #[expect(clippy::needless_pass_by_value, reason = "closes our copies of the child's pipes")]
+    fn start(&self, expression: Expression) -> Result<Child, Failure> {
+        let child = match self.program {
+            Program::Named(_) => Child::of_user(&expression),
+            _ => Child::of_tool(&expression),
+        };
+        child.map_err(|error| not_started(&self.program, &error.to_string()))
+    }
+
     fn output_limit(&self) -> u64 {
         if self.subcommand.as_deref() == Some("exec") { MAX_POD_OUTPUT } else { u64::MAX }
     }
@@ -259,7 +283,7 @@ pub struct CommandRunner {
     /// standard input, with placeholders instead of secrets.
     pub verbosity: u8,
     /// The kubeconfig copy that Helm and kubectl use for the entire run.
-    kubeconfig: Option<Arc<TemporaryFile>>,
+    kubeconfig: Option<Arc<PrivateFile>>,
     /// Whether the user pressed Ctrl-C. A child may die from the signal before mqctl's own handler
     /// runs.
     pub(crate) interrupted: Arc<AtomicBool>,
@@ -273,7 +297,7 @@ impl CommandRunner {
 
     /// A runner whose Helm and kubectl read this copy of the kubeconfig instead of the user's
     /// files.
-    pub(crate) fn with_kubeconfig(&self, kubeconfig: TemporaryFile) -> Self {
+    pub(crate) fn with_kubeconfig(&self, kubeconfig: PrivateFile) -> Self {
         Self { kubeconfig: Some(Arc::new(kubeconfig)), ..self.clone() }
     }
 
@@ -295,10 +319,9 @@ impl CommandRunner {
     ///
     /// # Errors
     /// The program isn't in `PATH`.
-    #[expect(clippy::disallowed_methods, reason = "I/O boundary: searches PATH")]
     pub fn require_installed(&self, program: &Program) -> Result<()> {
         let name = program.name();
-        if self.path.iter().any(|dir| dir.join(name).is_file()) {
+        if self.find(name).is_some() {
             return Ok(());
         }
 
@@ -312,6 +335,20 @@ impl CommandRunner {
         Err(Failure::new(ErrorKind::Unreachable, format!("`{name}` is not on PATH"))
             .hint(hint)
             .into())
+    }
+
+    /// Looks for a program the way a shell does. A file that isn't executable is the last resort,
+    /// so that trying to start it reveals the problem.
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: searches PATH")]
+    fn find(&self, program: &str) -> Option<PathBuf> {
+        let mut files: Vec<PathBuf> = if program.contains('/') {
+            vec![program.into()]
+        } else {
+            self.path.iter().map(|dir| dir.join(program)).collect()
+        };
+
+        files.retain(|file| file.is_file());
+        files.into_iter().min_by_key(|file| access(file, AccessFlags::X_OK).is_err())
     }
 
     /// Runs a program until it exits or times out.
@@ -353,11 +390,7 @@ impl CommandRunner {
             self.expression(wrapped.as_ref().unwrap_or(call), secrets)?;
         let (stdout, stdout_pipe) = Capture::new(call.output_limit())?;
         let (stderr, stderr_pipe) = Capture::new(MAX_ERROR_OUTPUT)?;
-        let child = expression
-            .stdout_file(stdout_pipe)
-            .stderr_file(stderr_pipe)
-            .start()
-            .map_err(|error| not_started(&call.program, &error.to_string()))?;
+        let child = call.start(expression.stdout_file(stdout_pipe).stderr_file(stderr_pipe))?;
         // The expression holds a copy of the input pipe, which could block the writer forever.
         drop(expression);
 
@@ -365,7 +398,7 @@ impl CommandRunner {
         let mut is_abandoned = false;
         while !is_abandoned
             && started.elapsed() < call.limit
-            && child.wait_timeout(WAIT_SLICE)?.is_none()
+            && child.exit_within(WAIT_SLICE)?.is_none()
         {
             // A signal may reach only mqctl, so pass it on by closing the child's input. Cleanup
             // calls started after the interrupt must be allowed to finish.
@@ -383,8 +416,7 @@ impl CommandRunner {
         drop(spinner);
 
         let max_wait = || call.limit.saturating_sub(started.elapsed()).max(WAIT_SLICE);
-        let reply = if let Some(status) =
-            child.wait_timeout(Duration::ZERO)?.map(|output| output.status)
+        let reply = if let Some(status) = child.exit_within(Duration::ZERO)?
             && let Some(stdout) = stdout.finish(max_wait())
             && let Some(stderr) = stderr.finish(max_wait())
         {
@@ -400,7 +432,7 @@ impl CommandRunner {
             }
         } else {
             // Don't wait for EOF, because a grandchild may be holding the pipe open.
-            child.kill().ok();
+            child.kill();
             let reason = if is_abandoned { ABANDONED } else { "" };
             CommandOutput { stderr: reason.to_owned(), ..CommandOutput::timed_out() }
         };
@@ -437,52 +469,39 @@ impl CommandRunner {
         call.require_known_flags()?;
 
         let mut args = call.args.clone();
-        if let Some(copy) = &self.kubeconfig
-            && let Some(flag) = args.iter().position(|arg| arg == "--kubeconfig")
+        let Some(copy) = &self.kubeconfig else { return Ok(args) };
+        let copy = copy.path().display().to_string();
+
+        // KUBECONFIG isn't enough, because a wrapper script may set its own.
+        let own_args = || call.args.iter().take_while(|arg| *arg != "--");
+        if let Some(flag) = own_args().position(|arg| arg == "--kubeconfig") {
+            args[flag + 1] = copy;
+        } else if let Some(flag) =
+            own_args().position(|arg| arg == "--context" || arg == "--kube-context")
         {
-            args[flag + 1] = copy.path().display().to_string();
+            args.splice(flag..flag, ["--kubeconfig".to_owned(), copy]);
         }
         Ok(args)
     }
 
-    /// The environment variables that Helm and kubectl get.
-    fn variables(&self, call: &CommandSpec) -> Vec<(String, Zeroizing<String>)> {
+    /// Makes the child speak English, and keeps Helm and kubectl from using settings that only one
+    /// of them knows.
+    fn with_environment(&self, expression: &Expression, call: &CommandSpec) -> Expression {
+        let mut expression = expression.env("LC_ALL", "C");
         if !call.program.reads_kubeconfig() {
-            return Vec::new();
+            return expression;
+        }
+
+        for name in HELM_OVERRIDES {
+            expression = expression.env_remove(name);
+        }
+        if let Some(copy) = &self.kubeconfig {
+            expression = expression.env("KUBECONFIG", copy.path());
         }
 
         // A kuberc can change what a command does. The recommended one makes `delete` ask for
         // confirmation, and exit with 0 when nobody answers.
-        let mut variables =
-            vec![("KUBERC", "off".to_owned()), ("KUBECTL_KUBERC", "false".to_owned())];
-        if let Some(copy) = &self.kubeconfig {
-            variables.push(("KUBECONFIG", copy.path().display().to_string()));
-        }
-        variables.into_iter().map(|(name, value)| (name.to_owned(), value.into())).collect()
-    }
-
-    /// Applies the settings shared by all child processes: English messages, and no profile secrets
-    /// in the environment.
-    fn with_environment(&self, mut expression: Expression, call: &CommandSpec) -> Expression {
-        for (name, value) in self.variables(call) {
-            expression = expression.env(name, value.as_str());
-        }
-        without_secret_variables(expression).env("LC_ALL", "C").unchecked()
-    }
-
-    /// Runs a call attached to mqctl's stdio, with no timeout. `input` replaces mqctl's stdin.
-    pub(crate) fn run_call_attached(
-        &self,
-        call: &CommandSpec,
-        input: Option<&str>,
-        output: Output,
-    ) -> Result<ExitCode> {
-        let args = self.arguments(call)?;
-        if self.verbosity > 0 {
-            output::print_trace(&format!("+ {call}"));
-        }
-
-        self.run_attached(call.program.name(), &args, &self.variables(call), input, output)
+        expression.env("KUBERC", "off").env("KUBECTL_KUBERC", "false")
     }
 
     /// A call with no input gets an empty stdin, so it never reads from the user's terminal or
@@ -509,37 +528,21 @@ impl CommandRunner {
 
     fn without_input(&self, call: &CommandSpec) -> Result<Expression> {
         let args = self.arguments(call)?;
-        let program = call.program.name();
-        let expression = match &call.dir {
-            None => tied::command(program, &args),
-            Some(dir) => {
-                // Platforms differ in how they resolve a relative program path when the working
-                // directory changes.
-                let path = if program.contains('/') { dir.join(program) } else { program.into() };
-                tied::command(&path.to_string_lossy(), &args).dir(dir).env("PWD", dir)
+        let mut expression = match (&call.program, &call.dir) {
+            // Platforms differ in how they resolve a relative program path when the working
+            // directory changes.
+            (Program::Named(path), Some(dir)) if path.contains('/') => {
+                spawn::command(dir.join(path), &args)
             }
+            (Program::Named(name), _) => spawn::command(name, &args),
+            (tool, _) => guardian::launch(tool.name(), &args)?,
         };
 
-        Ok(self.with_environment(expression, call))
+        if let Some(dir) = &call.dir {
+            expression = expression.dir(dir).env("PWD", dir);
+        }
+        Ok(self.with_environment(&expression, call))
     }
-}
-
-/// Adds environment variables that no child process may inherit.
-pub fn remove_from_env(variables: Vec<String>) {
-    withheld().extend(variables);
-}
-
-fn withheld() -> MutexGuard<'static, Vec<String>> {
-    WITHHELD.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Keeps variables that hold profile secrets from being inherited. Variables set by `expression`
-/// itself are unaffected.
-fn without_secret_variables(mut expression: Expression) -> Expression {
-    for name in withheld().iter() {
-        expression = expression.env_remove(name);
-    }
-    expression
 }
 
 /// Converts output without copying it, because a definitions export can be many megabytes.
@@ -553,16 +556,16 @@ fn into_text(mut bytes: Vec<u8>) -> Zeroizing<String> {
 
 /// Returns the output, or an error if the program never started.
 fn require_started(program: &Program, reply: CommandOutput) -> Result<CommandOutput> {
-    match tied::start_error(&reply) {
-        Some(reason) => Err(not_started(program, reason).into()),
-        None => Ok(reply),
+    match (reply.code, guardian::launch_error(&reply.stderr)) {
+        (Some(126 | 127), Some(reason)) => Err(not_started(program, reason).into()),
+        _ => Ok(reply),
     }
 }
 
 fn not_started(program: &Program, reason: &str) -> Failure {
     let name = program.name();
-    // Only the error message reaches mqctl. 2 is `ENOENT`.
-    let is_missing = reason.contains("os error 2)");
+    // The first is `ENOENT`, and the second is how a shell puts it.
+    let is_missing = reason.ends_with("(os error 2)") || reason == "not found";
     let message = if is_missing {
         format!("`{name}` is not on PATH")
     } else {

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 
-use super::{CommandRunner, CommandSpec, WAIT_SLICE, not_started};
+use super::capture::Capture;
+use super::{CommandRunner, CommandSpec, MAX_ERROR_OUTPUT, WAIT_SLICE, spawn};
 use crate::error::{ErrorKind, Failure};
 use crate::system::clock::Stopwatch;
 use crate::system::parallel::{self, lock};
@@ -108,32 +109,29 @@ impl CommandRunner {
             output::print_trace(&format!("+ {call}"));
         }
 
-        let (reader, mut writer) = io::pipe()?;
-        let child = self
-            .without_input(call)?
-            .stdin_file(reader)
-            .stdout_null()
-            .stderr_capture()
-            .start()
-            .map_err(|error| not_started(&call.program, &error.to_string()))?;
+        let (reader, mut writer) = spawn::pipe()?;
+        let (stderr, stderr_pipe) = Capture::new(MAX_ERROR_OUTPUT)?;
+        let expression =
+            self.without_input(call)?.stdin_file(reader).stdout_null().stderr_file(stderr_pipe);
+        let child = call.start(expression)?;
 
         let detector = StallDetector::default();
         let kill_if_stalled = || {
             if detector.has_stalled(call) {
-                child.kill().ok();
+                child.kill();
             }
         };
         let result = parallel::every(WAIT_SLICE, kill_if_stalled, || {
             write(&mut Watched(&mut writer, &detector))
         });
         if result.is_err() {
-            child.kill().ok();
+            child.kill();
         }
         drop(writer);
 
-        let output = child.wait()?;
+        let status = child.wait()?;
         detector.require_no_stall(call)?;
-        self.conclude(call, output.status.code(), &String::from_utf8_lossy(&output.stderr), result)
+        self.conclude(call, status.code(), &stderr.text_after_exit(), result)
     }
 
     /// If the program failed on its own, prefer its error. All mqctl saw was a closed pipe.

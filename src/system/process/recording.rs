@@ -1,7 +1,7 @@
 //! Records the output of child processes for a support bundle.
 
 use std::fmt;
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use super::{CommandOutput, CommandRunner, CommandSpec};
 
@@ -46,6 +46,11 @@ impl CommandRunner {
         let value = read();
         *self.mode() = mode;
         value
+    }
+
+    /// A runner whose calls are neither recorded nor traced.
+    pub(crate) fn off_the_record(&self) -> Self {
+        Self { verbosity: 0, mode: Arc::default(), ..self.clone() }
     }
 
     /// Does nothing unless a recording is in progress.

@@ -11,7 +11,7 @@ use flate2::Compression;
 use flate2::bufread::GzEncoder;
 use zeroize::Zeroizing;
 
-use super::CommandOutput;
+use super::{CommandOutput, spawn};
 use crate::error::Failure;
 use crate::system::secret::{SecretKind, SecretStore};
 
@@ -153,7 +153,7 @@ pub(super) struct OpenInput {
 impl OpenInput {
     /// Also returns the child's end of the pipe.
     pub(super) fn new(bytes: Zeroizing<Vec<u8>>) -> io::Result<(PipeReader, Self)> {
-        let (reader, mut writer) = io::pipe()?;
+        let (reader, mut writer) = spawn::pipe()?;
 
         // Write on a thread, since the bytes may not fit in the pipe buffer. A child that doesn't
         // read them reports its own error.

@@ -1,6 +1,6 @@
 //! Reads the output of a child process while it runs.
 
-use std::io::{BufRead as _, BufReader, Read};
+use std::io::{self, BufRead as _, BufReader, PipeReader, Read};
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use zeroize::Zeroizing;
 
-use super::{CommandOutput, CommandRunner, CommandSpec, not_started, require_started};
+use super::capture::Capture;
+use super::child::Child;
+use super::{CommandOutput, CommandRunner, CommandSpec, MAX_ERROR_OUTPUT, require_started, spawn};
 use crate::system::parallel;
 use crate::system::secret::SecretStore;
 use crate::ui::output;
@@ -62,32 +64,49 @@ impl CommandRunner {
         }
 
         let (expression, _open_input) = self.expression(call, &SecretStore::default())?;
-        let expression = expression.stderr_capture();
-        let child =
-            &expression.reader().map_err(|error| not_started(&call.program, &error.to_string()))?;
+        let (stdout, stdout_pipe) = spawn::pipe()?;
+        let (stderr, stderr_pipe) = Capture::new(MAX_ERROR_OUTPUT)?;
+        let child = call.start(expression.stdout_file(stdout_pipe).stderr_file(stderr_pipe))?;
+        // The expression holds a copy of the input pipe, which could block the writer forever.
+        drop(expression);
 
         // `read` blocks while the child is silent, so another thread has to poll `stops`.
         let kill_if_stopped = || {
             if stops() {
-                child.kill().ok();
+                child.kill();
             }
         };
-        parallel::every(STOP_INTERVAL, kill_if_stopped, || {
-            if read(&mut &*child).is_break() {
-                child.kill().ok();
+        let status = parallel::every(STOP_INTERVAL, kill_if_stopped, || {
+            let mut output = UntilExit { pipe: stdout, child: &child };
+            if read(&mut output).is_break() {
+                child.kill();
             }
-        });
+            child.exit_within(Duration::ZERO)
+        })?;
 
-        let output = child.try_wait()?;
         let reply = CommandOutput {
-            code: output.and_then(|output| output.status.code()),
-            stdout: Zeroizing::default(),
-            stderr: output
-                .map(|output| String::from_utf8_lossy(&output.stderr).into_owned())
-                .unwrap_or_default(),
-            timed_out: false,
+            code: status.and_then(|status| status.code()),
+            stderr: stderr.text_after_exit(),
+            ..CommandOutput::printed("")
         };
         require_started(&call.program, reply)
+    }
+}
+
+/// Output that only ends once its process has exited. A reader that fails on truncated output would
+/// otherwise get the process killed before it has said what went wrong.
+struct UntilExit<'a> {
+    pipe: PipeReader,
+    child: &'a Child,
+}
+
+impl Read for UntilExit<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.pipe.read(buffer)?;
+        if count == 0 && !buffer.is_empty() {
+            self.child.wait()?;
+        }
+        Ok(count)
     }
 }
 

@@ -1,26 +1,22 @@
 //! Runs the user's own programs, such as a client, browser or clipboard tool. They inherit the
 //! user's locale and kubeconfig.
 
-use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::path::Path;
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::Result;
-use duct::Handle;
-use duct::unix::HandleExt as _;
 use zeroize::Zeroizing;
 
+use super::capture::Capture;
+use super::child::Child;
 use super::filtered::Filters;
-use super::{
-    CommandOutput, CommandRunner, CommandSpec, Program, SIGINT, WAIT_SLICE, into_text, tied,
-    without_secret_variables,
-};
+use super::{CommandOutput, CommandRunner, CommandSpec, SIGINT, WAIT_SLICE, into_text, spawn};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::system::clock::Stopwatch;
-
-const SIGTERM: i32 = 15;
+use crate::ui::output;
 
 /// How the output of an attached program reaches the user.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,15 +33,26 @@ impl CommandRunner {
         program: &str,
         args: &[String],
         variables: &[(String, Zeroizing<String>)],
-        input: Option<&str>,
-        output: Output,
     ) -> Result<ExitCode> {
-        self.require_command(program)?;
-
-        let mut expression = tied::command(program, args);
+        let mut expression = spawn::command(self.require_command(program)?, args);
         for (name, value) in variables {
             expression = expression.env(name, value.as_str());
         }
+        self.wait_for_attached(&Child::of_user(&expression)?)
+    }
+
+    /// Like [`Self::run_attached`], for a call. `input` replaces mqctl's stdin.
+    pub(crate) fn run_call_attached(
+        &self,
+        call: &CommandSpec,
+        input: Option<&str>,
+        output: Output,
+    ) -> Result<ExitCode> {
+        let mut expression = self.without_input(call)?;
+        if self.verbosity > 0 {
+            output::print_trace(&format!("+ {call}"));
+        }
+
         if let Some(input) = input {
             expression = expression.stdin_bytes(input);
         }
@@ -54,19 +61,23 @@ impl CommandRunner {
             let (piped, threads) = Filters::attach(&expression)?;
             (expression, filters) = (piped, Some(threads));
         }
-        let child = without_secret_variables(expression).unchecked().start()?;
 
-        while child.wait_timeout(Duration::from_millis(100))?.is_none() {
-            if self.interrupted.load(Ordering::SeqCst) {
-                terminate(&child)?;
-            }
-        }
-
-        let status = child.wait()?.status;
+        let child = call.start(expression)?;
+        let code = self.wait_for_attached(&child)?;
         if let Some(filters) = filters {
             filters.finish();
         }
+        Ok(code)
+    }
 
+    fn wait_for_attached(&self, child: &Child) -> Result<ExitCode> {
+        while child.exit_within(Duration::from_millis(100))?.is_none() {
+            if self.is_interrupted() {
+                terminate(child)?;
+            }
+        }
+
+        let status = child.wait()?;
         let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default());
         Ok(ExitCode::OfCommand(u8::try_from(code).unwrap_or(u8::MAX)))
     }
@@ -79,73 +90,64 @@ impl CommandRunner {
         variables: &[(&str, &str)],
         may_prompt: bool,
     ) -> Result<CommandOutput> {
-        self.require_command(call.program.name())?;
-
-        let mut expression = tied::command(call.program.name(), &call.args);
+        // Like kubectl, search our own PATH even if `variables` has another.
+        let mut expression = spawn::command(self.require_command(call.program.name())?, &call.args);
         for (name, value) in variables {
             expression = expression.env(name, value);
         }
         if !may_prompt {
             expression = expression.stdin_null();
         }
-        let child = without_secret_variables(expression).stdout_capture().unchecked().start()?;
+        let (stdout, stdout_pipe) = Capture::new(call.output_limit())?;
+        let child = Child::of_user(&expression.stdout_file(stdout_pipe))?;
 
         let started = Stopwatch::start();
         let was_interrupted = self.is_interrupted();
-        while child.wait_timeout(WAIT_SLICE)?.is_none() {
+        let mut printed = None;
+        let (status, printed) = loop {
+            printed = printed.or_else(|| stdout.finish(WAIT_SLICE));
+            if let Some(status) = child.exit_within(WAIT_SLICE)?
+                && let Some(printed) = printed
+            {
+                break (status, printed);
+            }
             if started.elapsed() > call.limit || (self.is_interrupted() && !was_interrupted) {
-                child.kill()?;
                 return Ok(CommandOutput::timed_out());
             }
-        }
+        };
 
-        let output = child.into_output()?;
-        if output.status.signal() == Some(SIGINT) {
+        if status.signal() == Some(SIGINT) {
             self.interrupted.store(true, Ordering::SeqCst);
         }
-        let stdout = into_text(output.stdout);
-        Ok(CommandOutput { code: output.status.code(), stdout, ..CommandOutput::printed("") })
+        let stdout = into_text(printed);
+        Ok(CommandOutput { code: status.code(), stdout, ..CommandOutput::printed("") })
     }
 
-    #[expect(clippy::disallowed_methods, reason = "I/O boundary: checks that the program exists")]
-    fn require_command(&self, program: &str) -> Result<(), Failure> {
-        let exists = if program.contains('/') {
-            Path::new(program).is_file()
-        } else {
-            self.require_installed(&Program::Named(program.to_owned())).is_ok()
-        };
-        if exists {
-            return Ok(());
-        }
-        Err(Failure::new(ErrorKind::Usage, format!("`{program}`: command not found")))
+    fn require_command(&self, program: &str) -> Result<PathBuf, Failure> {
+        self.find(program).ok_or_else(|| {
+            Failure::new(ErrorKind::Usage, format!("`{program}`: command not found"))
+        })
     }
 
     /// Starts a program that may outlive mqctl and survives Ctrl-C. Returns false if it's missing
     /// or fails within two seconds.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "I/O boundary: starts a browser or clipboard tool"
-    )]
     pub(crate) fn start_detached(program: &str, args: &[&str], input: &str) -> bool {
-        let expression = duct::cmd(program, args).before_spawn(|command| {
-            command.process_group(0);
-            Ok(())
-        });
-        let expression =
-            without_secret_variables(expression).stdin_bytes(input).stdout_null().stderr_null();
+        let expression = spawn::in_own_group(&spawn::command(program, args));
+        let expression = expression.stdin_bytes(input).stdout_null().stderr_null();
 
-        expression.start().is_ok_and(|child| child.wait_timeout(Duration::from_secs(2)).is_ok())
+        spawn::start(&expression)
+            .is_ok_and(|child| child.wait_timeout(Duration::from_secs(2)).is_ok())
     }
 }
 
 /// Stops a program after mqctl was interrupted. Ctrl-C reaches the program too, but a signal sent
 /// only to mqctl doesn't.
-fn terminate(child: &Handle) -> std::io::Result<()> {
-    if child.wait_timeout(Duration::from_secs(2))?.is_none() {
-        child.send_signal(SIGTERM)?;
+fn terminate(child: &Child) -> std::io::Result<()> {
+    if child.exit_within(Duration::from_secs(2))?.is_none() {
+        child.terminate()?;
     }
-    if child.wait_timeout(Duration::from_secs(10))?.is_none() {
-        child.kill()?;
+    if child.exit_within(Duration::from_secs(10))?.is_none() {
+        child.kill();
     }
     Ok(())
 }

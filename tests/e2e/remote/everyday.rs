@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rexpect::process::WaitStatus;
 
+use super::kubeconfigs::wrap_kubectl;
 use super::{BEFORE_HELM, RESUMED, UPGRADE, WAITING, annotate_service, assert_annotated};
 use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::kills::STEP;
@@ -146,6 +147,8 @@ fn upgrade_outlasts_an_outage(world: &mut World, link: &Link) {
 }
 
 fn nothing_survives_a_kill(world: &World) {
+    // Without `exec`, the real kubectl is a grandchild.
+    wrap_kubectl(world, "kubectl \"$@\"; exit");
     let mut logs = world.start(&["logs", NAME, "--follow"]);
     becomes(STEP, || !logs.stdout().is_empty() || logs.status().is_some());
     assert!(processes::started_in(world).len() > 1, "no child process: {}", logs.stderr());

@@ -2,6 +2,8 @@
 
 mod everyday;
 mod journey;
+mod kubeconfigs;
+mod oidc;
 mod outages;
 mod tokens;
 
@@ -21,10 +23,17 @@ const BEFORE_HELM: Cut =
     Cut { call: "^helm .*--history-max", nth: 1, outage: Outage::Refuse, seconds: 5 };
 
 pub(crate) fn tests() -> Vec<Test> {
-    [journey::tests(), everyday::tests(), outages::tests(), tokens::tests()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        journey::tests(),
+        everyday::tests(),
+        outages::tests(),
+        tokens::tests(),
+        kubeconfigs::tests(),
+        oidc::tests(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 /// Makes a change to the profile that restarts nothing.

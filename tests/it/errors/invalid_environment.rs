@@ -96,12 +96,13 @@ fn reports_an_unreadable_kubeconfig() {
     assert!(!said.contains("CANARY"), "{said}");
     assert_snapshot!(said, @"
     $ mqctl install prodmq --yes   [exit 69]
-    error: kubeconfig `~/home/kubeconfig`: not valid YAML
-    hint: pass --kubeconfig PATH, or set KUBECONFIG
+    error: kubectl cannot read the kubeconfig `~/home/kubeconfig`: yaml: line 2: did not find expected key
+    hint: kubectl --kubeconfig ~/home/kubeconfig config view
+          # prints the full error, which may quote credentials
     ");
     world.remove("home/kubeconfig");
     std::fs::create_dir(world.path("home/kubeconfig")).unwrap();
-    assert!(each_verb(&world, 69).contains("kubeconfig `~/home/kubeconfig`: Is a directory"));
+    assert!(each_verb(&world, 69).contains("kubeconfig `~/home/kubeconfig`: is a directory"));
 }
 
 #[test]

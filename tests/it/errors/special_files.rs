@@ -38,7 +38,6 @@ fn rejects_pipes_and_devices_as_input_files() {
         (&sources, "work/profiles/blocking", 65),
         (&definitions, "work/profiles/blocking", 65),
         (&chart, "work/profiles/blocking.tgz", 65),
-        (PROFILE, "home/kubeconfig", 69),
     ];
     for (profile, file, code) in cases {
         for what in BLOCKING {

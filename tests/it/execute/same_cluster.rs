@@ -29,6 +29,7 @@ fn on_staging() -> World {
         let script = format!(
             "#!/bin/sh\nPATH=/usr/bin:/bin\nconfig=$KUBECONFIG\nlast=\nfor word; do [ \"$last\" = --kubeconfig ] && config=$word; last=$word; done\n\
              grep -o 'https://[a-z]*' \"$config\" >>{root}/servers || echo none >>{root}/servers\n\
+             case \"$*\" in *'config view'*) exec {root}/real/{name} \"$@\";; esac\n\
              cp {root}/home/production {root}/home/kubeconfig\nexec {root}/real/{name} \"$@\"\n",
             root = world.path("").display().to_string().trim_end_matches('/')
         );

@@ -38,7 +38,7 @@ impl World {
         for dir in ["home", "work/profiles", "bin", "rules", "cluster", "chart", "kill"] {
             fs::create_dir_all(world.path(dir)).unwrap();
         }
-        ["helm", "kubectl"].iter().for_each(|name| world.program(name));
+        ["helm", "kubectl", "sysctl"].iter().for_each(|name| world.program(name));
         world.write("home/kubeconfig", "apiVersion: v1\nkind: Config\ncurrent-context: test\n");
         world.profile("prodmq", PROFILE);
         world.object("storageclass.standard", &objects::named("StorageClass", "standard"));

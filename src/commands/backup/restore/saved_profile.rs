@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
-use tempfile::TempDir;
 
 use super::RestoreArgs;
 use crate::chart::lookup::LookupPolicy;
@@ -30,6 +29,7 @@ use crate::operations::profile_file::recorded::{self, bypass_profiles_dir};
 use crate::profile::draft::ProfileDraft;
 use crate::profile::{Profile, Release, edit};
 use crate::system::dns_names::is_dns_name;
+use crate::system::process::PrivateDir;
 use crate::system::secret::SecretKind;
 use crate::system::yaml;
 use crate::text::plurals::count;
@@ -43,7 +43,7 @@ pub(super) struct SavedProfile {
     draft: ProfileDraft,
     files: WriteFiles,
     /// The profile's files exist only here until the user approves the plan.
-    scratch: TempDir,
+    scratch: PrivateDir,
     warnings: Vec<Text>,
 }
 
@@ -93,7 +93,7 @@ impl SavedProfile {
             require_chart_approval(context, &files, &destination)?;
         }
 
-        let scratch = tempfile::tempdir()?;
+        let scratch = PrivateDir::new()?;
         files.write(&scratch.path().join(&dir))?;
         let path = PathBuf::from(format!("profiles/{name}.yaml"));
         let files = WriteFiles { files, dir: path.with_file_name(dir) };

@@ -13,7 +13,7 @@ use crate::error::Failure;
 use crate::helm::{self, ChartSource};
 use crate::kube::tools::Tools;
 use crate::profile::{self, Profile};
-use crate::system::process::{CommandSpec, StdinPart};
+use crate::system::process::{CommandSpec, PrivateDir, StdinPart};
 
 /// The limit for each of the two searches. Any number of dead values takes a single trial, but
 /// isolating a working one among a hundred takes up to 14 more.
@@ -37,7 +37,7 @@ pub(super) fn test<'a>(
     chart: &ExternalChart,
     mut suspects: Vec<Suspect<'a>>,
 ) -> Result<Outcome<Suspect<'a>>> {
-    let scratch = tempfile::tempdir()?;
+    let scratch = PrivateDir::new()?;
     let source = local_source(tools, chart, scratch.path())?;
     let target = profile.target(None, None, None);
     let template = helm::with_optional_apis(helm::template(&target, &source, Vec::new()));

@@ -1,0 +1,56 @@
+# shellcheck shell=sh
+# Keeps a list of things to clean up, and cleans up whatever is still on it when the input closes.
+# Each line of input is a verb and an item: `process:PID`, `tree:PID` or `directory:PATH`.
+#
+# The script appears in this shell's arguments. Keep the program's name out of it, or `pkill -f`
+# would kill both at once.
+
+trap '' HUP INT QUIT TERM
+PATH=$PATH:/usr/bin:/bin
+
+# Without pgrep, this only finds the descendants of a process that leads its own group.
+kill_tree() {
+  # A stopped process can't start more children.
+  kill -s STOP "$1" || return
+  for child in $(pgrep -P "$1"); do
+    kill_tree "$child"
+  done
+  kill -s KILL -- "-$1" || kill -s KILL "$1"
+}
+
+kill_item() {
+  case $1 in
+    process:*) kill -s KILL "${1#*:}" ;;
+    tree:*) kill_tree "${1#*:}" ;;
+  esac
+}
+
+while read -r verb subject; do
+  case $verb in
+    watch) set -- "$@" "$subject" ;;
+    kill) kill_item "$subject" ;;
+    forget)
+      for item; do
+        shift
+        [ "$item" = "$subject" ] || set -- "$@" "$item"
+      done
+      ;;
+  esac
+done
+
+# Looking for descendants takes a moment, in which a tool could act on its truncated input.
+for item; do
+  case $item in
+    tree:*) kill -s STOP "${item#*:}" ;;
+  esac
+done
+
+for item; do
+  kill_item "$item"
+done
+
+for item; do
+  case $item in
+    directory:*) rm -rf -- "${item#*:}" ;;
+  esac
+done
