@@ -12,7 +12,7 @@ use crate::harness::world::{NAME, World};
 const RECOVER: &str = "mqctl recover mq --strategy auto -v";
 
 /// Runs a command that must succeed on the first try.
-fn run(release: &mut Release, command: &str) {
+pub(super) fn run(release: &mut Release, command: &str) {
     let ran = World::run(&mut shell(&release.world, command));
     release.advised.record(command, &ran);
     ran.expect(0);

@@ -10,6 +10,7 @@ mod serving;
 mod shutdowns;
 mod volumes;
 
+pub(super) use self::replace::lost_node;
 use super::ledger::Loss;
 use super::release::Release;
 use crate::harness::environment::{BITNAMI_IMAGE, Helm, KHEPRI, MNESIA, OLD};

@@ -6,8 +6,9 @@ use super::{BITNAMI, CLOUDPIRATES, Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATO
 use crate::drill::release::Release;
 use crate::harness::environment::KHEPRI;
 use crate::harness::findings::{DOCTOR, until_first};
-use crate::harness::nodes::SilentNode;
+use crate::harness::nodes::{SilentNode, StrandedVolumes};
 use crate::harness::outage::{eval, halt};
+use crate::harness::setup::Setup;
 
 pub(super) fn rows() -> Vec<Fault> {
     vec![
@@ -63,8 +64,21 @@ pub(super) fn rows() -> Vec<Fault> {
     ]
 }
 
+/// The soak test's lost node. Silencing a real one would also hit the other releases.
+pub(in crate::drill) fn lost_node(setup: Setup) -> Fault {
+    let strand = |release: &mut Release| {
+        StrandedVolumes::of(&release.world, &[2]);
+        halt(&release.world, &["mq-2"]);
+    };
+    Fault {
+        says: &["Deleted PVC data-mq-2"],
+        lost_volumes: &[2],
+        ..Fault::new("a node is lost for good", setup, strand, "NODE-LOST")
+    }
+}
+
 /// Instead of repairing it, the user gives up on a broker that still has its volume.
-fn replaced(name: &'static str, setup: crate::harness::setup::Setup) -> Fault {
+fn replaced(name: &'static str, setup: Setup) -> Fault {
     let drain = |release: &mut Release| {
         release.world.namespace.shell(release.world.pod(0), "rabbitmq-upgrade drain");
     };
