@@ -36,7 +36,7 @@ impl Context {
         };
 
         let namespace = self.globals.namespace.as_deref().map(parse_namespace).transpose()?;
-        let namespace = namespace.filter(|_| profile.discovered.is_none());
+        let namespace = if profile.discovered.is_some() { None } else { namespace };
         Ok(profile.target(self.globals.kubeconfig.clone(), context, namespace))
     }
 

@@ -288,7 +288,7 @@ impl Context {
 
             // The change is complete, so there's no need to hold the lock while waiting for the
             // applications.
-            let roll_call = run.roll_call.filter(|_| !self.interrupted());
+            let roll_call = if self.interrupted() { None } else { run.roll_call };
             report.reconnections = roll_call.and_then(|it| it.finish(self, plan, &progress));
             if !self.interrupted() {
                 run.journals.forget_baselines(&report);
