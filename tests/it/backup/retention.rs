@@ -154,7 +154,7 @@ fn reinstall(world: &World) {
     next_second();
     world.remove(JOURNAL);
     edit_object(world, "secret.prodmq-mqctl-credentials", |it| {
-        it["metadata"]["uid"] = "new".into()
+        it["metadata"]["uid"] = "new".into();
     });
     create_claims_now(world);
 }
@@ -171,7 +171,7 @@ fn create_claims_now(world: &World) {
 fn ordinary_changes_are_not_losses() {
     let changes: [(&str, Change); 4] = [
         ("consumers have emptied a queue", |world| {
-            answer_with_queues(world, &[queue_to_back_up(0, 0)])
+            answer_with_queues(world, &[queue_to_back_up(0, 0)]);
         }),
         ("a broker without unreplicated messages", |world| set_data_id(world, &["prodmq-2"], "")),
         ("a queue was purged", |world| add_to_history(world, "queues purge", "succeeded")),
@@ -196,7 +196,7 @@ fn ordinary_changes_are_not_losses() {
 fn protects_a_backup_without_data_ids_when_all_volumes_are_newer() {
     let world = restorable();
     super::let_brokers_be_copied(&world);
-    world.write(&format!("{DIR}/{}/origin-", BACKUP_ID), "");
+    world.write(&format!("{DIR}/{BACKUP_ID}/origin-"), "");
     create_claims_now(&world);
 
     create(&world);

@@ -26,7 +26,7 @@ fn serving(stream_host: &str) -> World {
         let probe = doctor_probe(pod, true).replace("asked {", &facts);
         world.write(&format!("cluster/probe.{pod}"), &probe);
         edit_object(&world, &format!("pod.{pod}"), |it| {
-            it["metadata"]["namespace"] = json!("rabbitmq")
+            it["metadata"]["namespace"] = json!("rabbitmq");
         });
     }
 

@@ -61,7 +61,7 @@ fn status_needs_no_permission_for_nodes_and_never_guesses() {
     let world = on_three_nodes();
     world.respond("kubectl * node/worker-1*", 1, "", "Error from server (Forbidden)");
     edit_object(&world, "answer.prodmq-0", |status| {
-        status["queueReport"]["impaired"] = Value::Null
+        status["queueReport"]["impaired"] = Value::Null;
     });
 
     let broker = world.run(&["status", "prodmq", "-o", "json"]).json()["nodes"][0].take();

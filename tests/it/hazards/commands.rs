@@ -141,7 +141,7 @@ fn with_arguments() -> Vec<Row> {
         Row::new(Changes, "queues purge prodmq orders").given(with_dead_letters),
         Row::new(Changes, "queues move prodmq orders.dead --to orders").given(with_dead_letters),
         Row::new(Reads, "queues peek prodmq orders.dead").given(with_dead_letters),
-        Row::new(Changes, &format!("clients close prodmq --pod {}", MAILER_POD))
+        Row::new(Changes, &format!("clients close prodmq --pod {MAILER_POD}"))
             .given(with_misbehaving_clients)
             .without_lease(),
         Row::new(Changes, "ctl prodmq -- add_vhost shop").without_lease(),

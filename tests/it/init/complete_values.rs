@@ -18,7 +18,7 @@ fn whole_file(chart: &str, changes: &Value) -> Value {
             (into, changes) => *into = changes.clone(),
         }
     }
-    let text = std::fs::read_to_string(format!("{}/{chart}-like/values.yaml", CHARTS)).unwrap();
+    let text = std::fs::read_to_string(format!("{CHARTS}/{chart}-like/values.yaml")).unwrap();
     let mut values = serde_yaml::from_str(&text).unwrap();
     merge(&mut values, changes);
     values

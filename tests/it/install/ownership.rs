@@ -175,8 +175,7 @@ fn lists_all_objects_that_would_block_an_upgrade() {
 #[test]
 fn checks_objects_that_a_new_revision_adds() {
     let world = with_next_manifest(&format!(
-        "{}---\nkind: Service\nmetadata: {{name: prodmq-new}}\n",
-        DEPLOYED_MANIFEST
+        "{DEPLOYED_MANIFEST}---\nkind: Service\nmetadata: {{name: prodmq-new}}\n"
     ));
     world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0).assert_unchanged();
     world.object("service.prodmq-new", &objects::named("Service", "prodmq-new"));

@@ -304,7 +304,7 @@ fn going_back_keeps_what_has_changed_in_the_secret() {
     world.object(RECORD, &helm_record(1, &read_file(&world, "previous/manifest"), "superseded"));
     let renewed = base64("renewed-by-hand");
     edit_object(&world, "secret.prodmq", |secret| {
-        secret["data"]["tls.key"] = renewed.clone().into()
+        secret["data"]["tls.key"] = renewed.clone().into();
     });
 
     let run = world.run(&[&SWITCH[..], &["-vv"]].concat()).assert_exit(78);
