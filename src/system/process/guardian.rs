@@ -17,7 +17,10 @@ use super::spawn;
 use crate::system::parallel::lock;
 
 /// Registers its own process with the guardian, and then becomes the program in its arguments.
-const LAUNCHER: &str = r#"echo "watch tree:$$" >&7 && exec "$@" 7>&-"#;
+///
+/// mqctl's death can cause a SIGHUP. That would kill a wrapper script but not `kubectl logs`, which
+/// the guardian could then no longer find.
+const LAUNCHER: &str = r#"trap '' HUP; echo "watch tree:$$" >&7 && exec "$@" 7>&-"#;
 const LIFELINE_DESCRIPTOR: i32 = 7;
 /// The shell starts its own error messages with this.
 const LAUNCHER_NAME: &str = "mqctl-launcher";
