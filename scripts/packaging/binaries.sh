@@ -5,7 +5,7 @@
 select_rust() { # RUST_TARGET
   local version=1.94.0 rust
   [ ! -d "$(rustc --print target-libdir --target "$1")" ] || return 0
-  rust=$(tool rust from_conda "rust=$version" rust-std-{{x86_64,aarch64}-unknown-linux-gnu,{x86_64,aarch64}-apple-darwin}"=$version")
+  rust=$(tool rust from_conda "rust=$version" rust-std-{{x86_64,aarch64}-unknown-linux-gnu,{x86_64,aarch64}-apple-darwin,x86_64-pc-windows-msvc}"=$version")
   PATH=$rust/bin:$PATH
 }
 
