@@ -200,7 +200,8 @@ fn try_bad_setting(release: &mut Release, setting: &str) {
     let before = world.namespace.pods();
 
     world.set_field("/configuration", json!(setting));
-    let ran = World::run(&mut shell(world, UPGRADE));
+    // With `--confirm`, the user would accept that the change turns clients away.
+    let ran = World::run(shell(world, UPGRADE).env_remove("MQCTL_CONFIRM"));
     release.advised.record(UPGRADE, &ran);
     assert!(matches!(ran.code, Some(64 | 65 | 78)), "`{setting}`: {}", ran.summary());
 
