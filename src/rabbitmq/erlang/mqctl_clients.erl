@@ -27,8 +27,7 @@ addresses(Excluded) ->
     [ #{
         host => host(Facts),
         port => port(proplists:get_value(peer_port, Facts)),
-        user =>
-            text(proplists:get_value(user, Facts))
+        user => text(proplists:get_value(user, Facts))
        }
       || Broker <- mqctl_versions:running_members(),
          Pids <- chunks(select(Broker, [{{'$1', '_'}, [], ['$1']}])),

@@ -54,7 +54,6 @@ activity() ->
             #{
               connections => Connections,
               published => Rate(published),
-              delivered =>
-                  Rate(delivered)
+              delivered => Rate(delivered)
              }
     end.

@@ -41,8 +41,7 @@ candidates(Selection) ->
       selection => Selection,
       count => length(All),
       records => Records,
-      asked =>
-          Largest ++ Unmeasured
+      asked => Largest ++ Unmeasured
      }.
 
 
@@ -54,8 +53,7 @@ without_idle(#{selection := Selection, records := Records, asked := Asked} = Can
     Candidates#{
       records := Kept,
       configured => Configured,
-      idle =>
-          maps:keys(Records) -- maps:keys(Kept)
+      idle => maps:keys(Records) -- maps:keys(Kept)
      }.
 
 
@@ -186,8 +184,7 @@ recent_counts(Names) ->
                       #{
                         ready => Ready,
                         unacked => Unacked,
-                        consumers =>
-                            proplists:get_value(consumers, Facts, 0)
+                        consumers => proplists:get_value(consumers, Facts, 0)
                        }}
                      || Name <- Names,
                         {_, Ready, Unacked, _, _} <- ets:lookup(queue_coarse_metrics, Name),

@@ -64,8 +64,7 @@ leaves([default_queue_type] = Path, Type) ->
         #{
           rabbit_classic_queue => classic,
           rabbit_quorum_queue => quorum,
-          rabbit_stream_queue =>
-              stream
+          rabbit_stream_queue => stream
          },
         Type)}];
 leaves([signing_keys | _] = Path, Keys) when is_map(Keys) ->

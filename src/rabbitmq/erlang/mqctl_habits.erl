@@ -93,8 +93,7 @@ policy_uses(Policies, IsOperator) ->
     [ #{
         habit => Habit,
         policy => Name(Policy),
-        rule =>
-            policy_rule(maps:from_list(Policy), IsOperator, Vhosts)
+        rule => policy_rule(maps:from_list(Policy), IsOperator, Vhosts)
        }
       || Policy <- Policies,
          {Habit, Key} <- [{mirroring, <<"ha-mode">>}, {masterLocator, <<"queue-master-locator">>}],

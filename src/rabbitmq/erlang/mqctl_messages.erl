@@ -22,8 +22,7 @@ find(#{<<"names">> := Names}) ->
         end,
     #{
       queues => [ describe(Queue) || Queue <- Found ],
-      names => [ mqctl_queues:names(Queue)
-                 || Queue <- Known ]
+      names => [ mqctl_queues:names(Queue) || Queue <- Known ]
      }.
 
 
@@ -71,8 +70,7 @@ depth(quorum, Queue) ->
     {ok, {_, Overview}, _} = ra:local_query(amqqueue:get_pid(Queue), fun rabbit_fifo:overview/1),
     Counts#{
       length => Ready + maps:get(num_delayed_messages, Overview, 0),
-      bytes => maps:get(enqueue_message_bytes,
-                        Overview)
+      bytes => maps:get(enqueue_message_bytes, Overview)
      }.
 
 

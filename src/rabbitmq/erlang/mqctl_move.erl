@@ -24,14 +24,12 @@ move(#{<<"queue">> := Names, <<"to">> := To, <<"limit">> := Limit} = Input) ->
             names => Names,
             destination => Destination,
             limit => Limit,
-            deadline =>
-                erlang:monotonic_time(millisecond) + 3000
+            deadline => erlang:monotonic_time(millisecond) + 3000
            },
     Start = #{
               moved => 0,
               obstacle => null,
-              memory =>
-                  mqctl_memory:start(maps:get(<<"memoryBaseline">>, Input, null))
+              memory => mqctl_memory:start(maps:get(<<"memoryBaseline">>, Input, null))
              },
     #{moved := Moved, obstacle := Obstacle, memory := Memory} =
         batches(Job, Start, mqctl_queue_client:new()),
@@ -82,8 +80,7 @@ batches(#{names := Names, destination := Destination, limit := Limit, deadline :
             After = #{
                       moved => Moved + Count,
                       obstacle => Obstacle,
-                      memory =>
-                          mqctl_memory:release(Source, Targets, Sizes, Memory)
+                      memory => mqctl_memory:release(Source, Targets, Sizes, Memory)
                      },
 
             case Obstacle =:= null andalso erlang:monotonic_time(millisecond) < Deadline of
@@ -160,8 +157,7 @@ transfer(Source, Destination, Taken, Client) ->
           moved => length(Confirmed),
           obstacle => Obstacle,
           targets => lists:usort(Targets),
-          sizes =>
-              Sizes
+          sizes => Sizes
          },
     case [ Queue || Id <- Unmoved, {_, Queue, _} <- [lists:keyfind(Id, 1, Routed)] ] of
         [] -> {Batch, Next};

@@ -42,8 +42,7 @@ with_deadline(Work) ->
             exit(Pid, kill),
             #{
               reached => nothing,
-              refusal =>
-                  #{reason => <<"there was no response within 10 seconds">>}
+              refusal => #{reason => <<"there was no response within 10 seconds">>}
              }
     end.
 
@@ -202,6 +201,5 @@ read({Transport, Socket}, Length) ->
 refuse(Restriction, Reason) ->
     throw({refused, #{
                       restriction => Restriction,
-                      reason =>
-                          mqctl_text:from_bytes(iolist_to_binary(Reason), 255)
+                      reason => mqctl_text:from_bytes(iolist_to_binary(Reason), 255)
                      }}).

@@ -209,8 +209,7 @@ settle(Queue, Outcome, Ids, #{queues := Queues, tag := Tag} = Client) ->
     Waiting = Client#{
                 queues := Sent,
                 is_applied := mqctl_queues:type(Queue) =:= classic,
-                settling =>
-                    Name
+                settling => Name
                },
     case await(fun(#{is_applied := IsApplied}) -> IsApplied end, 20, Waiting) of
         #{is_applied := true, queues := Applied} -> Client#{queues := Applied};

@@ -96,8 +96,7 @@ dependents(Queues) ->
         broker => Broker,
         isClassic => IsClassic,
         count => length(Group),
-        names => [ names(Queue)
-                   || Queue <- lists:sublist(Group, 3) ]
+        names => [ names(Queue) || Queue <- lists:sublist(Group, 3) ]
        }
       || {{Broker, IsClassic}, Group} <- lists:keysort(1, ByHost ++ ByMember) ].
 

@@ -49,8 +49,7 @@ about_clients(Listeners, _Input) ->
     {Unpredictable, _} = lists:unzip(mqctl_admission:refused(Connected, Listeners)),
     #{
       clients => Connected -- Unpredictable,
-      demand => mqctl_errors:or_else(fun() -> mqctl_demand:read() end,
-                                     #{})
+      demand => mqctl_errors:or_else(fun() -> mqctl_demand:read() end, #{})
      }.
 
 
@@ -59,6 +58,5 @@ resource(Kind, Bytes, Limit) ->
     Figures = maps:filter(fun(_Key, Value) -> is_integer(Value) end,
                           #{bytes => Bytes, limit => Limit}),
     Figures#{
-      hasAlarm =>
-          lists:keymember({resource_limit, Kind, node()}, 1, rabbit_alarm:get_alarms())
+      hasAlarm => lists:keymember({resource_limit, Kind, node()}, 1, rabbit_alarm:get_alarms())
      }.

@@ -59,8 +59,7 @@ internal_accounts(Declared) ->
       declared => #{
                     name => text(Declared),
                     exists => Exists,
-                    hasPermissions =>
-                        Exists andalso has_permissions(Declared)
+                    hasPermissions => Exists andalso has_permissions(Declared)
                    },
       %% Each lookup scans all permissions, so a long list of users isn't checked.
       nobodyHasPermissions =>

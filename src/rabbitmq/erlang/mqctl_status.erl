@@ -129,8 +129,7 @@ fact(largest, #{<<"largest">> := Count}) ->
     [ #{
         vhost => mqctl_text:from_bytes(Vhost),
         name => mqctl_text:from_bytes(Name),
-        messages =>
-            Size
+        messages => Size
        }
       || {Size, Vhost, Name} <- lists:sublist(lists:reverse(lists:sort(Sizes)), Count) ];
 fact(brokenExchanges, _) ->
@@ -153,8 +152,7 @@ fact(queueReport, #{up := Up, queues := Queues}) ->
     All = mqctl_queues:all(Queues),
     #{
       total => length(All),
-      impaired =>
-          mqctl_errors:or_null(fun() -> impaired(mqctl_queues:shared(All)) end)
+      impaired => mqctl_errors:or_null(fun() -> impaired(mqctl_queues:shared(All)) end)
      }.
 
 

@@ -44,8 +44,7 @@ sample(#{<<"milliseconds">> := Milliseconds, <<"queues">> := Selection, <<"parts
                'after' => After,
                seconds => Seconds,
                events => Events,
-               queues =>
-                   Queues#{listed => Listed}
+               queues => Queues#{listed => Listed}
               },
 
     Always = [members, hasStatistics, consumerTimeout, counters, queueCount, queues, disk, flows],
@@ -63,8 +62,7 @@ read(Queues) ->
       time => Time,
       counters => Counters,
       channels => Channels,
-      depths =>
-          mqctl_depths:read(Queues)
+      depths => mqctl_depths:read(Queues)
      }.
 
 
