@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::CONTAINER;
 use crate::kube::objects::container::{Container, VolumeMount};
 use crate::kube::objects::stateful_set::{ClaimTemplate, StatefulSet};
-use crate::kube::objects::{self, labels_with_value};
+use crate::kube::objects::{self, Service, ServicePort, labels_with_value};
 use crate::kube::target::INSTANCE;
 
 /// The names, labels and paths that a chart's objects use.
@@ -119,22 +119,19 @@ fn data_dir(broker: &Container, volume: &str) -> String {
 /// Service named after the workload counts even if its selector is wrong.
 fn client_service<'a>(objects: &'a [Value], set: &StatefulSet) -> Option<&'a str> {
     let pod = &set.spec.template.metadata;
-    let is_for_amqp = |port: &Value| {
-        [&port["port"], &port["targetPort"], &port["name"]]
-            .into_iter()
-            .any(|field| field == 5672 || field == 5671 || field == "amqp")
+    let is_for_amqp = |port: &ServicePort| {
+        port.name == "amqp"
+            || matches!(port.port, 5672 | 5671)
+            || matches!(port.target().as_str(), "5672" | "5671" | "amqp")
+    };
+    let is_for_clients = |service: Service| {
+        !service.is_headless()
+            && (service.selects(pod) || service.metadata.name == set.metadata.name)
+            && service.spec.ports.iter().any(is_for_amqp)
     };
 
-    let services = objects.iter().filter(|object| object["kind"] == "Service").filter(|service| {
-        let spec = &service["spec"];
-        let selects_pods = spec["selector"].as_object().is_some_and(|selector| {
-            selector.iter().all(|(label, value)| pod.label(label) == value.as_str())
-        });
-        let mut ports = spec["ports"].as_array().into_iter().flatten();
-
-        spec["clusterIP"] != "None"
-            && (selects_pods || objects::name(service) == set.metadata.name)
-            && ports.any(is_for_amqp)
+    let services = objects.iter().filter(|object| {
+        objects::kind(object) == "Service" && objects::parse(object).is_ok_and(is_for_clients)
     });
     // Additional Services, such as `NAME-external`, have longer names.
     services.map(objects::name).min_by_key(|name| name.len())

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::chart::ChartRef;
 use crate::diagnosis::forecast::lint;
+use crate::kube::objects::Service;
 use crate::live::references;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::{Profile, Release};
@@ -18,7 +19,7 @@ use crate::text::Text;
 /// Source: RabbitMQ documentation, Production Deployment Guidelines, "Minimum Hardware
 /// Requirements".
 const RECOMMENDED_MEMORY: &str = "4Gi";
-const AMQPS_PORT: u64 = 5671;
+const AMQPS_PORT: u16 = 5671;
 const TOTAL_MEMORY: &str = "total_memory_available_override_value";
 
 /// Something that is fine for a trial, but not for production.
@@ -149,11 +150,13 @@ fn tls(profile: &Profile, objects: &[Value]) -> Option<Gap> {
     }
 
     // If the chart wasn't rendered, there's no telling which ports it opens.
-    objects.iter().find(|object| object["kind"] == "Service")?;
+    let services = Service::among(objects);
+    if services.is_empty() {
+        return None;
+    }
 
-    let services = objects.iter().filter(|object| object["kind"] == "Service");
-    let mut ports = services.filter_map(|service| service["spec"]["ports"].as_array()).flatten();
-    if ports.any(|port| port["port"] == AMQPS_PORT) {
+    let mut ports = services.iter().flat_map(|service| &service.spec.ports);
+    if ports.any(|port| port.port == AMQPS_PORT) {
         return None;
     }
     Some(Gap { message: message.into(), fix: "enable TLS in the chart's `values`".into() })

@@ -73,6 +73,12 @@ impl ServicePort {
 }
 
 impl Service {
+    /// The Services among rendered objects. Skips a malformed one, which the API server rejects.
+    pub(crate) fn among<'a>(objects: impl IntoIterator<Item = &'a Value>) -> Vec<Self> {
+        let services = objects.into_iter().filter(|object| super::kind(object) == "Service");
+        services.filter_map(|service| super::parse(service).ok()).collect()
+    }
+
     pub fn service_type(&self) -> &str {
         self.spec.r#type.as_deref().unwrap_or("ClusterIP")
     }

@@ -31,7 +31,10 @@ pub(crate) fn relax(
     }
 
     let is_hasty = |kind: &ProbeKind| timeout(*kind) < TIMEOUT;
-    let runs_command = |kind| !snapshot.template_field(place(kind).field())["exec"].is_null();
+    let runs_command = |kind: ProbeKind| {
+        let declared = snapshot.template_container().and_then(|container| kind.of(container));
+        declared.is_some_and(|probe| !probe.command().is_empty())
+    };
     let slow = PROBES
         .into_iter()
         .filter(|&kind| kind == probe || (runs_command(kind) && runs_command(probe)));

@@ -7,7 +7,7 @@ use std::fmt;
 use serde_json::Value;
 
 use crate::kube::objects::container::Container;
-use crate::kube::objects::rabbitmq_cluster;
+use crate::kube::objects::{Service, ServicePort, rabbitmq_cluster};
 use crate::live::applications::Applications;
 use crate::live::rendered::RenderedRelease;
 use crate::rabbitmq::service_level::{Intended, Restriction};
@@ -152,7 +152,7 @@ struct Offer {
     /// Each port, and whether it uses TLS. `None` if the objects don't tell.
     listeners: Option<BTreeSet<(u16, bool)>>,
     /// The broker's port behind each Service port.
-    service_ports: BTreeMap<u64, u16>,
+    service_ports: BTreeMap<u16, u16>,
 }
 
 impl Offer {
@@ -213,17 +213,12 @@ fn listeners<'a>(files: impl Iterator<Item = &'a str>) -> Option<BTreeSet<(u16, 
     Some(listeners)
 }
 
-fn service_ports(revision: &RenderedRelease, broker: &Container) -> BTreeMap<u64, u16> {
-    // A headless Service only provides addresses, so its ports make no difference.
-    let services = revision.of_kind("Service").filter(|it| it["spec"]["clusterIP"] != "None");
-    let ports = services.filter_map(|service| service["spec"]["ports"].as_array()).flatten();
+fn service_ports(revision: &RenderedRelease, broker: &Container) -> BTreeMap<u16, u16> {
+    let services = Service::among(revision.of_kind("Service"));
 
-    let route = |port: &Value| {
-        let target = match port.get("targetPort").unwrap_or(&port["port"]) {
-            Value::String(name) => broker.resolve_port(name).to_owned(),
-            number => number.to_string(),
-        };
-        Some((port["port"].as_u64()?, target.parse().ok()?))
-    };
+    // A headless Service only provides addresses, so its ports make no difference.
+    let ports = services.iter().filter(|it| !it.is_headless()).flat_map(|it| &it.spec.ports);
+    let route =
+        |port: &ServicePort| Some((port.port, broker.resolve_port(&port.target()).parse().ok()?));
     ports.filter_map(route).collect()
 }

@@ -4,10 +4,10 @@ use serde_json::Value;
 
 use super::ChartSetting;
 use crate::diagnosis::finding::Fix;
-use crate::kube::objects;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
+use crate::kube::objects::{self, Service};
 use crate::kube::target::Target;
 use crate::live::rendered::RenderedRelease;
 use crate::rabbitmq::versions::Series;
@@ -90,14 +90,11 @@ impl<'a> LintedWorkload<'a> {
 
     /// The first Service that exposes one of these ports outside the cluster.
     pub(super) fn external_service(&self, ports: &[u64]) -> Option<&'a Value> {
-        self.objects("Service").find(|service| {
-            let spec = &service["spec"];
-            let entries = spec["ports"].as_array().into_iter().flatten();
-            let mut opened = entries.filter_map(|entry| entry["port"].as_u64());
-
-            matches!(spec["type"].as_str(), Some("LoadBalancer" | "NodePort"))
-                && opened.any(|port| ports.contains(&port))
-        })
+        let exposes_port = |service: Service| {
+            matches!(service.service_type(), "LoadBalancer" | "NodePort")
+                && service.spec.ports.iter().any(|it| ports.contains(&it.port.into()))
+        };
+        self.objects("Service").find(|service| objects::parse(service).is_ok_and(exposes_port))
     }
 
     /// The contents of every `.conf` file in the ConfigMaps and Secrets.
