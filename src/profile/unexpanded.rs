@@ -48,7 +48,8 @@ static OTHER_TEMPLATE: LazyLock<Regex> = LazyLock::new(|| {
         )",
     )
 });
-const HELM_WORDS: [&str; 8] =
+/// The words that make up a whole action in a Helm template, as in `{{ end }}`.
+const BARE_ACTIONS: [&str; 8] =
     ["end", "else", "break", "continue", "now", "uuidv4", "true", "false"];
 
 /// Covers `values`, and the shortcuts such as `configuration`.
@@ -164,7 +165,7 @@ impl Place<'_> {
     /// Unlike most charts, the built-in one doesn't pass any values through `tpl`.
     fn may_be_for_chart(&self, action: &str) -> bool {
         let is_for_helm = OTHER_TEMPLATE.captures(action).is_none_or(|found| {
-            found.name("word").is_some_and(|word| HELM_WORDS.contains(&word.as_str()))
+            found.name("word").is_some_and(|word| BARE_ACTIONS.contains(&word.as_str()))
         });
         is_for_helm && !self.profile.uses_embedded_chart()
     }

@@ -26,7 +26,7 @@ const SECRET_VALUE: &str = "it refers to a secret value that only the old releas
 const TEMPLATE: &str = "only the old chart can render this template";
 
 /// Strings that distinguish a Helm template from a Prometheus or Vault template, or an Erlang term.
-const HELM_WORDS: [&str; 8] =
+const HELM_MARKERS: [&str; 8] =
     [".Values", ".Release", ".Chart", "include ", "template ", "{{`", "{{ `", r#"\"{{\""#];
 
 /// The values for the new chart.
@@ -233,7 +233,7 @@ fn known_reason(path: &[&str]) -> Option<(&'static str, &'static str)> {
 /// Why this value can't be used with the built-in chart, or `None` if it can.
 fn refusal(path: &str, value: &Value) -> Option<&'static str> {
     let text = value.to_string();
-    if text.contains("{{") && HELM_WORDS.iter().any(|word| text.contains(word)) {
+    if text.contains("{{") && HELM_MARKERS.iter().any(|word| text.contains(word)) {
         return Some(TEMPLATE);
     }
     if !references::names_in(&text).is_empty() {

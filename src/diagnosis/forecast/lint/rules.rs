@@ -16,6 +16,7 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::{self, Service};
 use crate::live::state::pod::{PEER_CHECK, image_parts};
 use crate::rabbitmq::versions;
+use crate::system::conf;
 use crate::system::secret::SecretKind;
 use crate::system::units::parse_bytes;
 use crate::text::mqctl;
@@ -256,7 +257,8 @@ fn exposed_internal_ports(workload: &LintedWorkload<'_>) -> Option<Finding> {
 /// Source: RabbitMQ documentation, Cluster Formation and Peer Discovery.
 fn no_peer_discovery(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let files = workload.configuration();
-    let discovers = files.iter().any(|text| text.reveal().contains("cluster_formation."));
+    let mut settings = files.iter().flat_map(|text| conf::settings(text.reveal()));
+    let discovers = settings.any(|setting| setting.key.starts_with("cluster_formation."));
     if !workload.is_cluster() || files.is_empty() || discovers {
         return None;
     }

@@ -30,6 +30,7 @@ use crate::operations::brokers::offline::{self, Offline, PodHandling};
 use crate::operations::brokers::volumes::{check_permission, old_claims_selector};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::backup::BrokerCopy;
+use crate::system::conf;
 use crate::system::process::StdinPart;
 use crate::text::plurals::count;
 use crate::text::{Text, mqctl, text};
@@ -200,8 +201,11 @@ fn require_room(release: &Release, copy: &BrokerCopy, claim: &VolumeClaim) -> Re
 /// The `disk_free_limit` that mqctl's own charts derive from the size, unless the profile sets one.
 fn derived_disk_limit(release: &Release) -> Option<u64> {
     let profile = &release.profile;
-    let values = json!(profile.values).to_string();
-    let is_set = values.contains("diskFreeLimit") || values.contains("disk_free_limit");
+    let has_value = profile.values.get("diskFreeLimit").is_some_and(|it| !it.is_null() && it != "");
+    let configuration = profile.values.get("configuration").and_then(Value::as_str).unwrap_or("");
+    let is_set =
+        has_value || conf::settings(configuration).any(|it| it.key.starts_with("disk_free_limit."));
+
     (profile.chart == ChartRef::Builtin && !is_set)
         .then(|| (profile.storage.size.bytes() / 8).min(4 << 30))
 }
