@@ -8,9 +8,10 @@ use anyhow::Result;
 use super::about;
 use crate::engine::{LocalChange, Plan, PlanNotes, Step, Verb};
 use crate::error::{ErrorKind, Failure};
-use crate::kube::kubectl;
+use crate::kube::{kubectl, permissions};
 use crate::live::credentials::ResolvedCredentials;
 use crate::live::install_options::InstallOptions;
+use crate::live::observe::permissions::INIT_PERMISSIONS;
 use crate::live::state::{ClusterState, Existence};
 use crate::operations::credentials::store::write_secrets_file;
 use crate::profile::draft::ProfileDraft;
@@ -161,7 +162,7 @@ fn may_create_namespace(state: &ClusterState) -> bool {
 
 /// Only `init` needs permissions on namespaces. All the others are needed to install.
 fn is_on_namespaces(permission: &str) -> bool {
-    permission.ends_with(" namespaces")
+    INIT_PERMISSIONS.iter().any(|it| permissions::describe(it) == permission)
 }
 
 fn warnings(input: &InitInput<'_>) -> Vec<Text> {
