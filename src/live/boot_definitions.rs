@@ -6,6 +6,7 @@ use std::fmt;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::failed_read::FailedRead;
 use super::mounted_files::{self, MountedFile};
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::target::Target;
@@ -49,8 +50,13 @@ struct Parameter {
 impl BootDefinitions {
     /// Only call this for brokers that import definitions. Charts move the file around before the
     /// broker starts, so it's recognized by its content.
-    pub(crate) fn fetch(tools: &Tools, target: &Target, pod: &PodSpec) -> Vec<Self> {
-        mounted_files::fetch(tools, target, pod).into_iter().filter_map(Self::parse).collect()
+    pub(crate) fn fetch(
+        tools: &Tools,
+        target: &Target,
+        pod: &PodSpec,
+    ) -> (Vec<Self>, Vec<FailedRead>) {
+        let (files, failed) = mounted_files::fetch(tools, target, pod);
+        (files.into_iter().filter_map(Self::parse).collect(), failed)
     }
 
     fn parse(file: MountedFile) -> Option<Self> {

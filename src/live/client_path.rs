@@ -8,6 +8,7 @@ use serde::Deserialize;
 
 use super::applications::listed_pod::{ListedContainer, ListedPod};
 use super::applications::{Addresses, Workload};
+use super::failed_read::FailedRead;
 use crate::context::Context;
 use crate::kube::kubectl;
 use crate::kube::objects::ingress::Ingress;
@@ -37,6 +38,7 @@ pub struct ClientPath {
     pub(crate) namespaces: Vec<Metadata>,
     /// The running pods, including the brokers.
     pub(crate) pods: Vec<RunningPod>,
+    pub(crate) failed: Vec<FailedRead>,
 }
 
 pub(crate) struct RunningPod {
@@ -71,27 +73,40 @@ impl ClientPath {
     /// The same list of pods also says who is behind each address. None of this goes into a bundle.
     pub(crate) fn fetch(context: &Context, target: &Target) -> (Self, Addresses) {
         let tools = &context.tools;
-        let read_objects = || {
-            let ((services, ingresses), (policies, _)) = parallel::both(
-                || {
-                    let services = tools.read_large(&kubectl::list_all(target, "services"));
-                    let ingresses = tools.read_large(&kubectl::list_all(target, "ingresses"));
-                    (services.unwrap_or_default(), ingresses.unwrap_or_default())
-                },
-                || tools.list_everywhere(target, "networkpolicies"),
-            );
-            Self { services, ingresses, policies, ..Self::default() }
+        let list = |kind| kubectl::list_all(target, kind);
+        let read_routes =
+            || (tools.read_large(&list("services")), tools.read_large(&list("ingresses")));
+        let read_policies = || tools.list_everywhere(target, "networkpolicies");
+        let (((services, ingresses), (policies, policy_gap)), (pods, pod_gap)) = parallel::both(
+            || parallel::both(read_routes, read_policies),
+            || tools.list_everywhere::<ListedPod>(target, "pods"),
+        );
+
+        let has_all_pods = pod_gap.is_none();
+        let namespaces = if has_all_pods && !policies.is_empty() {
+            tools.read_large::<Namespace>(&list("namespaces"))
+        } else {
+            Ok(Vec::new())
         };
-        let (mut path, (pods, is_complete)) =
-            parallel::both(read_objects, || tools.list_everywhere::<ListedPod>(target, "pods"));
 
-        if is_complete && !path.policies.is_empty() {
-            let namespaces =
-                tools.read_large::<Namespace>(&kubectl::list_all(target, "namespaces"));
-            path.namespaces = namespaces.into_iter().flatten().map(|it| it.metadata).collect();
-        }
+        let gaps = [
+            ("services", services.as_ref().err()),
+            ("ingresses", ingresses.as_ref().err()),
+            ("networkpolicies", policy_gap.as_ref()),
+            ("pods", pod_gap.as_ref()),
+            ("namespaces", namespaces.as_ref().err()),
+        ];
+        let failed = gaps.iter().filter_map(|&(kind, gap)| FailedRead::of_optional(kind, gap?));
+        let mut path = Self {
+            failed: failed.collect(),
+            services: services.unwrap_or_default(),
+            ingresses: ingresses.unwrap_or_default(),
+            policies,
+            namespaces: namespaces.into_iter().flatten().map(|it| it.metadata).collect(),
+            pods: Vec::new(),
+        };
 
-        let addresses = Addresses::new(&pods, is_complete);
+        let addresses = Addresses::new(&pods, has_all_pods);
         let running =
             pods.into_iter().filter(|it| it.status.phase == "Running" && !it.is_finished());
         path.pods = running.map(|pod| RunningPod::new(pod, &path.services)).collect();

@@ -8,7 +8,7 @@ use strum::Display;
 
 use crate::error::Failure;
 use crate::kube::kubectl;
-use crate::kube::read::Reason;
+use crate::kube::read::{Objects, Reason};
 use crate::rabbitmq::unavailable::{self, Unavailable};
 use crate::system::process::CommandOutput;
 use crate::text::{Style, Text, text};
@@ -106,6 +106,20 @@ impl FailedRead {
 
     pub(crate) fn of_list(kind: &str, reason: &Reason) -> Self {
         Self::from_reason(Read::Other(format!("kubectl get {kind}")), reason)
+    }
+
+    /// For objects that many users aren't allowed to read. Neither a denial nor a kind that the
+    /// cluster lacks counts as a failure.
+    pub(crate) fn of_optional(subject: &str, reason: &Reason) -> Option<Self> {
+        matches!(reason, Reason::Failed(_)).then(|| Self::of_list(subject, reason))
+    }
+
+    /// Applies [`Self::of_optional`] to each subject of a query.
+    pub(crate) fn among_optional(objects: &Objects) -> Vec<Self> {
+        objects
+            .unknown()
+            .filter_map(|(subject, reason)| Self::of_optional(subject, reason))
+            .collect()
     }
 
     /// Takes the reason and hints from an error, stripping the command name from the start of its

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::failed_read::FailedRead;
 use super::ownership;
 use crate::kube::kubectl;
 use crate::kube::objects::pod::{PodSpec, Volume};
@@ -18,8 +19,12 @@ pub(crate) struct MountedFile {
     pub(crate) text: String,
 }
 
-/// Skips the objects that the user may not read.
-pub(crate) fn fetch(tools: &Tools, target: &Target, pod: &PodSpec) -> Vec<MountedFile> {
+/// Skips the objects that the user may not read, and reports any other failure.
+pub(crate) fn fetch(
+    tools: &Tools,
+    target: &Target,
+    pod: &PodSpec,
+) -> (Vec<MountedFile>, Vec<FailedRead>) {
     let mut names = BTreeSet::new();
     for source in pod.volumes.iter().flat_map(Volume::sources) {
         names.extend(source.config_map.iter().map(|it| format!("configmap/{}", it.name())));
@@ -28,8 +33,11 @@ pub(crate) fn fetch(tools: &Tools, target: &Target, pod: &PodSpec) -> Vec<Mounte
 
     // The contents of these Secrets must stay out of a bundle.
     let query = kubectl::get(target, &Vec::from_iter(names));
+    let found = tools.read_unrecorded(&query);
+    let failed = FailedRead::among_optional(&found);
+
     let mut files = Vec::new();
-    for object in tools.read_unrecorded(&query).visible() {
+    for object in found.visible() {
         let kind = objects::kind(&object).to_lowercase();
         let file = |key: &str, text: &str| MountedFile {
             object: format!("{kind}/{}", objects::name(&object)),
@@ -46,5 +54,5 @@ pub(crate) fn fetch(tools: &Tools, target: &Target, pod: &PodSpec) -> Vec<Mounte
             files.extend(map.data.iter().map(|(key, text)| file(key, text)));
         }
     }
-    files
+    (files, failed)
 }

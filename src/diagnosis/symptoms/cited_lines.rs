@@ -9,6 +9,7 @@ use regex::Regex;
 use crate::kube::objects::pod::{PodSpec, Volume};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
+use crate::live::failed_read::FailedRead;
 use crate::live::mounted_files::{self, MountedFile};
 use crate::live::redactor::is_public_setting;
 use crate::rabbitmq::log::digest::Quote;
@@ -32,13 +33,14 @@ pub(super) fn fetch(
     target: &Target,
     pod: &PodSpec,
     errors: &[Quote],
-) -> Vec<String> {
+) -> (Vec<String>, Vec<FailedRead>) {
     if errors.is_empty() {
-        return Vec::new();
+        return (Vec::new(), Vec::new());
     }
 
+    let (files, failed) = mounted_files::fetch(tools, target, pod);
     let mut cited = Vec::new();
-    for file in mounted_files::fetch(tools, target, pod) {
+    for file in files {
         let names = file.names_in(pod);
         if !names.iter().any(|name| matches!(name.rsplit('.').next(), Some("conf" | "config"))) {
             continue;
@@ -53,7 +55,7 @@ pub(super) fn fetch(
         }
     }
     cited.truncate(MAX_LINES);
-    cited
+    (cited, failed)
 }
 
 impl MountedFile {

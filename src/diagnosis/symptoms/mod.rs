@@ -16,6 +16,7 @@ use crate::kube::objects::pod::{ContainerStatus, Volume};
 use crate::kube::read::Read;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
+use crate::live::failed_read::FailedRead;
 use crate::live::redactor::Redactor;
 use crate::live::state::{BrokerPod, PodState};
 use crate::rabbitmq::log::Logs;
@@ -115,6 +116,7 @@ pub(crate) struct Details {
     /// The end of the log, if the broker writes it to a file.
     log_file: Option<String>,
     cited_lines: Vec<String>,
+    pub(crate) failed: Vec<FailedRead>,
 }
 
 impl Details {
@@ -158,9 +160,10 @@ impl Observed<'_> {
         let mut errors: Vec<Quote> =
             self.logs.iter().chain(&log_file).flat_map(|log| digest::digest(log)).collect();
         errors.retain(|quote| quote.weight > Weight::Warning);
-        let cited_lines = cited_lines::fetch(tools, self.target, &self.pod.object.spec, &errors);
+        let (cited_lines, failed) =
+            cited_lines::fetch(tools, self.target, &self.pod.object.spec, &errors);
 
-        let mut details = Details { other_logs, log_file, cited_lines };
+        let mut details = Details { other_logs, log_file, cited_lines, failed };
         for text in details.texts_mut() {
             *text = redactor.redact(text);
         }

@@ -38,8 +38,7 @@ impl Delays {
             *looked = now;
             *headline = match pod.state {
                 PodState::HeldBack => None,
-                _ => symptoms::headline(&fetch_symptoms(run, pod, &redactor(run, pod)))
-                    .map(str::to_owned),
+                _ => fetch_headline(run, pod),
             };
 
             // Even without a symptom, the state says what takes so long, such as an image pull.
@@ -55,6 +54,15 @@ impl Delays {
         }
         update
     }
+}
+
+fn fetch_headline(run: &Execution<'_>, pod: &BrokerPod) -> Option<String> {
+    // A progress line has no room for a caveat, so it goes without the quote.
+    let redactor = redactor(run, pod);
+    if redactor.caveat().is_some() {
+        return None;
+    }
+    symptoms::headline(&fetch_symptoms(run, pod, &redactor)).map(str::to_owned)
 }
 
 pub(super) fn redactor(run: &Execution<'_>, pod: &BrokerPod) -> Redactor {

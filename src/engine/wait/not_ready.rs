@@ -72,7 +72,13 @@ pub(super) fn wont_start(
 fn evidence(run: &Execution<'_>, pod: &BrokerPod, heading: &str, redactor: &Redactor) -> String {
     let mut symptoms = fetch_symptoms(run, pod, redactor);
     symptoms.retain(|symptom| !symptom.is_in(heading));
-    symptoms.iter().flat_map(|symptom| ["\n    | ".to_owned(), symptom.to_string()]).collect()
+
+    let quotes: String =
+        symptoms.iter().flat_map(|symptom| ["\n    | ".to_owned(), symptom.to_string()]).collect();
+    match redactor.caveat() {
+        Some(caveat) if !quotes.is_empty() => format!("{quotes}\n    ({caveat})"),
+        _ => quotes,
+    }
 }
 
 fn next_command(run: &Execution<'_>, pods: &[BrokerPod]) -> Text {

@@ -64,16 +64,19 @@ impl Tools {
     }
 
     /// Lists a kind in all namespaces, falling back to the target's and then to nothing. Also returns
-    /// whether the list covers the whole cluster.
+    /// why the list doesn't cover the whole cluster, if it doesn't.
     pub(crate) fn list_everywhere<T: DeserializeOwned>(
         &self,
         target: &Target,
         kind: &str,
-    ) -> (Vec<T>, bool) {
+    ) -> (Vec<T>, Option<Reason>) {
         let query = kubectl::list_all(target, kind);
         match self.read_large(&query.clone().in_namespace(None)) {
-            Ok(items) => (items, true),
-            Err(_) => (self.read_large(&query).unwrap_or_default(), false),
+            Ok(items) => (items, None),
+            Err(reason) => match self.read_large(&query) {
+                Ok(items) => (items, Some(reason)),
+                Err(reason) => (Vec::new(), Some(reason)),
+            },
         }
     }
 

@@ -54,8 +54,8 @@ pub struct Addresses {
 impl Addresses {
     /// Lists pods in all namespaces, falling back to the release's namespace.
     pub(crate) fn fetch(context: &Context, target: &Target) -> Self {
-        let (pods, is_complete) = context.tools.list_everywhere(target, "pods");
-        Self::new(&pods, is_complete)
+        let (pods, gap) = context.tools.list_everywhere(target, "pods");
+        Self::new(&pods, gap.is_none())
     }
 
     pub(in crate::live) fn new(pods: &[ListedPod], is_complete: bool) -> Self {

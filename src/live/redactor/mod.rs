@@ -17,6 +17,7 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::{self, SecretObject};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
+use crate::live::failed_read::FailedRead;
 use crate::profile::is_known_setting;
 use crate::rabbitmq::log::mask::{MASK, has_secret, is_base64};
 use crate::system::pattern::pattern;
@@ -34,6 +35,7 @@ const PUBLIC_KEYS: [&str; 8] =
 const PUBLIC_WORDS: &str = "localhost 127.0.0.1 AMQPLAIN EXTERNAL ANONYMOUS";
 /// How `kubectl logs --prefix` starts each line.
 const POD_PREFIX: &str = "[pod/";
+const CAVEAT: &str = "a Secret couldn't be read, so quoted text may show its values";
 
 /// The password in a URL, or a key-value pair.
 static PART: LazyLock<Regex> = LazyLock::new(|| {
@@ -53,6 +55,7 @@ pub(crate) struct Redactor {
     pub(crate) known: KnownSecrets,
     /// The lines of every Secret, and its encoded values.
     secret_lines: Vec<Zeroizing<String>>,
+    unread_secrets: Vec<FailedRead>,
 }
 
 impl Redactor {
@@ -62,11 +65,11 @@ impl Redactor {
         credentials: impl IntoIterator<Item = &'a SecretStore>,
     ) -> Self {
         let credentials = credentials.into_iter().map(SecretStore::duplicate).collect();
-        Self { credentials, known: KnownSecrets::new(public_names), secret_lines: Vec::new() }
+        Self { credentials, known: KnownSecrets::new(public_names), ..Self::default() }
     }
 
     /// Also reads the Secrets that these pods use. If the user may not read one, its values can
-    /// only be recognized by name.
+    /// only be recognized by name. After any other failure, callers must show the [`Self::caveat`].
     pub(crate) fn fetch<'a>(
         tools: &Tools,
         target: &Target,
@@ -82,8 +85,25 @@ impl Redactor {
         let public_names =
             format!("{PUBLIC_WORDS} {namespace} {stateful_set} {container} {}", secrets.join(" "));
         let mut redactor = Self::new(public_names, credentials);
-        redactor.learn_secrets(&tools.read_unrecorded(&kubectl::get(target, &secrets)).visible());
+
+        let found = tools.read_unrecorded(&kubectl::get(target, &secrets));
+        redactor.unread_secrets = FailedRead::among_optional(&found);
+        redactor.learn_secrets(&found.visible());
         redactor
+    }
+
+    /// What to say next to a quote if reading a Secret failed.
+    pub(crate) fn caveat(&self) -> Option<&'static str> {
+        (!self.unread_secrets.is_empty()).then_some(CAVEAT)
+    }
+
+    /// The caveat is part of each reason, because reads with the same reason share their hints.
+    pub(crate) fn failed_reads(&self) -> Vec<FailedRead> {
+        let mut reads = self.unread_secrets.clone();
+        for read in &mut reads {
+            read.reason += &format!(" ({CAVEAT})");
+        }
+        reads
     }
 
     pub(crate) fn add_credentials(&mut self, store: Option<&SecretStore>) {

@@ -2,14 +2,15 @@
 
 use serde_json::json;
 
+use super::failed_reads::BROKEN;
 use super::unknown_failures::failing;
 use crate::fixtures::brokers::doctor_probe;
 use crate::fixtures::cluster::edit_object;
 use crate::fixtures::releases::{healthy_release, unmanaged_release};
 use crate::harness::objects::{self, PODS};
+use crate::harness::world::World;
 
-#[test]
-fn a_password_from_the_definitions_is_changed_there() {
+fn with_password_in_definitions() -> World {
     let world = unmanaged_release();
     let accounts = json!({
         "count": 1, "nobodyHasPermissions": false, "importsDefinitions": true,
@@ -26,6 +27,21 @@ fn a_password_from_the_definitions_is_changed_there() {
     let mut file = objects::named("ConfigMap", "defs");
     file["data"] = json!({"defs.json": r#"{"users": [{"name": "user", "password": ""}]}"#});
     world.object("configmap.defs", &file);
+    world
+}
+
+#[test]
+fn reports_a_mounted_file_that_could_not_be_read() {
+    let world = with_password_in_definitions();
+    world.fail_times("kubectl * get * configmap/defs*", usize::MAX, BROKEN);
+
+    let run = world.run(&["doctor"]);
+    assert!(run.stdout.contains("read failed: kubectl get configmap/defs"), "{run}");
+}
+
+#[test]
+fn a_password_from_the_definitions_is_changed_there() {
+    let world = with_password_in_definitions();
 
     let report = world.run(&["doctor", "-o", "json"]).json();
     let (message, fix) =

@@ -6,6 +6,7 @@ mod causes;
 mod client_path;
 mod declared;
 mod drain;
+mod failed_reads;
 mod failing_now;
 mod findings;
 mod force_boot_leftovers;

@@ -118,8 +118,14 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let answers = SnapshotInput { state, objects: get.visible(), outputs, now };
     let mut snapshot = Snapshot::new(answers, release, secrets);
     snapshot.applications.addresses = addresses;
+    snapshot.add_failed_reads(&redactor.failed_reads());
+    snapshot.add_failed_reads(&client_path.failed);
     snapshot.client_path = client_path;
-    snapshot.boot_definitions = fetch_boot_definitions(context, &snapshot);
+
+    let (boot_definitions, failed) = fetch_boot_definitions(context, &snapshot);
+    snapshot.boot_definitions = boot_definitions;
+    snapshot.add_failed_reads(&failed);
+
     let fetch = || nodes::fetch_evictions(&context.tools, target, &snapshot.cluster.pods);
     snapshot.evictions = context.tools.local.unrecorded(fetch);
     if !missing_objects::waiting_brokers(&snapshot).is_empty() {
@@ -169,6 +175,7 @@ fn investigate_trouble(context: &Context, redactor: &mut Redactor, snapshot: &mu
         let broker = &snapshot.brokers[index];
         if broker.is_in_trouble(snapshot) {
             let details = snapshot.observed(broker).fetch_details(&context.tools, redactor);
+            snapshot.add_failed_reads(&details.failed);
             snapshot.brokers[index].details = details;
         }
     }
@@ -177,7 +184,10 @@ fn investigate_trouble(context: &Context, redactor: &mut Redactor, snapshot: &mu
     snapshot.redact(|text| redactor.redact(text));
 }
 
-fn fetch_boot_definitions(context: &Context, snapshot: &Snapshot) -> Vec<BootDefinitions> {
+fn fetch_boot_definitions(
+    context: &Context,
+    snapshot: &Snapshot,
+) -> (Vec<BootDefinitions>, Vec<FailedRead>) {
     let has_refusals =
         snapshot.applications.traffic.clients.values().any(|it| it.refused_logins > 0);
     let may_be_cause = |status: &BrokerStatus| {
@@ -199,7 +209,7 @@ fn fetch_boot_definitions(context: &Context, snapshot: &Snapshot) -> Vec<BootDef
             );
         }
     }
-    Vec::new()
+    (Vec::new(), Vec::new())
 }
 
 /// Returns an empty list if the user isn't allowed to read them.

@@ -330,6 +330,15 @@ impl Snapshot {
         start..start + replicas
     }
 
+    /// Several checks may need the same object, which is only reported once.
+    pub(crate) fn add_failed_reads(&mut self, reads: &[FailedRead]) {
+        for failed in reads {
+            if self.failed_reads.iter().all(|known| known.read != failed.read) {
+                self.failed_reads.push(failed.clone());
+            }
+        }
+    }
+
     pub fn template_container(&self) -> Option<&Container> {
         self.cluster.pod_spec()?.container(&self.names.container)
     }

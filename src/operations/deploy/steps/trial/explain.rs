@@ -82,5 +82,10 @@ pub(super) fn redact(run: &Execution<'_>, revision: &Revision, text: &str) -> St
             redactor.known.add(setting.value.trim_matches(['"', '\'']));
         }
     }
-    mask_lines(&redactor.redact(text))
+
+    let masked = mask_lines(&redactor.redact(text));
+    match redactor.caveat() {
+        Some(caveat) => format!("{masked} ({caveat})"),
+        None => masked,
+    }
 }
