@@ -1,7 +1,9 @@
 //! Reads user-specified files. Every read has a size limit and a timeout, because a pipe, a device
 //! or an unresponsive network mount could hang mqctl or exhaust its memory.
 
+use std::fs::File;
 use std::io::{Error, ErrorKind, Read as _, Result};
+use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
@@ -67,7 +69,15 @@ pub(crate) fn read_text(path: &Path, kind: Kind) -> Result<Zeroizing<String>> {
 
 /// Like `read_text`, for input that is read only once and can therefore come from a pipe.
 pub(crate) fn read_file_or_pipe(path: &Path, kind: Kind) -> Result<Zeroizing<String>> {
-    into_text(within_limit(kind, |limit| read_into(Zeroizing::default(), path, limit))?)
+    let file = path.to_owned();
+    let open = move || {
+        // On Linux, opening this path needs /proc, and fails for another user's pipe.
+        if file == Path::new("/dev/stdin") {
+            return std::io::stdin().as_fd().try_clone_to_owned().map(File::from);
+        }
+        File::open(file)
+    };
+    into_text(within_limit(kind, |limit| read_into(Zeroizing::default(), open, limit))?)
 }
 
 fn into_text(mut bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<String>> {
@@ -104,17 +114,17 @@ pub(crate) fn read_start(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>> 
     // freed memory. Allocate on this thread, because glibc retains freed memory per thread and a
     // large file may be read several times.
     let capacity = usize::try_from(size.min(limit)).unwrap_or(0) + 1;
-    read_into(Zeroizing::new(Vec::with_capacity(capacity)), path, limit)
+    let file = path.to_owned();
+    read_into(Zeroizing::new(Vec::with_capacity(capacity)), || File::open(file), limit)
 }
 
 fn read_into(
     mut buffer: Zeroizing<Vec<u8>>,
-    path: &Path,
+    open: impl FnOnce() -> Result<File> + Send + 'static,
     limit: u64,
 ) -> Result<Zeroizing<Vec<u8>>> {
-    let file = path.to_owned();
     with_timeout(move || {
-        std::fs::File::open(file)?.take(limit).read_to_end(&mut buffer)?;
+        open()?.take(limit).read_to_end(&mut buffer)?;
         Ok(buffer)
     })
 }

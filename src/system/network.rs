@@ -99,8 +99,8 @@ impl LocalPort {
         let bind = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
 
         // On macOS and BSD, the bind would succeed and steal clients from a server listening on all
-        // addresses.
-        let is_taken = connect_local(preferred).is_ok();
+        // addresses. Connecting comes second, because the port's owner notices it.
+        let is_taken = bind(preferred).is_err() || connect_local(preferred).is_ok();
         let listener = if is_taken { bind(ANY) } else { bind(preferred).or_else(|_| bind(ANY)) }?;
 
         listener.set_nonblocking(true)?;

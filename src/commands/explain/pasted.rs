@@ -1,8 +1,9 @@
 //! Explains a pasted log or error message.
 
+use std::fs::File;
 use std::io::Read as _;
+use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileTypeExt as _;
-use std::path::Path;
 use std::sync::LazyLock;
 
 use anyhow::{Context as _, Result};
@@ -65,7 +66,8 @@ pub(super) fn read_stdin(query: &str) -> Result<Option<String>> {
 }
 
 fn is_stdin_redirected() -> bool {
-    let stdin = Path::new("/dev/stdin").metadata();
+    let stdin =
+        std::io::stdin().as_fd().try_clone_to_owned().and_then(|it| File::from(it).metadata());
     stdin.is_ok_and(|stdin| stdin.is_file() || stdin.file_type().is_fifo())
 }
 

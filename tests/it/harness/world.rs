@@ -55,8 +55,9 @@ impl World {
         // Transcripts show the mode of each new file.
         umask(Mode::S_IWGRP | Mode::S_IWOTH);
 
-        // On macOS, this path contains a symlink, so mqctl would know the root by another name.
-        let parent = std::env::temp_dir().canonicalize().unwrap();
+        // On macOS, TMPDIR is so long that printed paths would wrap. /tmp is a symlink there, so
+        // mqctl would know the root by another name.
+        let parent = Path::new("/tmp").canonicalize().unwrap();
         Self { root: tempfile::tempdir_in(parent).unwrap() }
     }
 

@@ -22,7 +22,7 @@ fn reports_missing_programs() {
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
+    in-cluster / rabbitmq / prodmq     New profile: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create profiles/prodmq.yaml  safe to commit
       +  Write profiles/.gitignore    keeps *.secrets.yaml out of Git

@@ -198,7 +198,11 @@ fn ctrl_c_at_any_question_changes_nothing() {
 fn ctrl_c_ends_a_hanging_cluster_check() {
     let world = before_init();
     world.remove("bin/kubectl");
-    world.write("bin/kubectl", "#!/bin/sh\necho looking >/dev/tty\nexec /bin/sleep 60\n");
+    let script = r#"#!/bin/sh
+        if [ "$1" = config ]; then echo '{"kind": "Config"}'; exit; fi
+        echo looking >/dev/tty
+        exec /bin/sleep 60"#;
+    world.write("bin/kubectl", script);
     let executable = std::os::unix::fs::PermissionsExt::from_mode(0o700);
     std::fs::set_permissions(world.path("bin/kubectl"), executable).unwrap();
     let before = world.files();
