@@ -286,6 +286,11 @@ impl World {
         command.args(args).env_clear().current_dir(self.path("work"));
         command.env("PATH", self.path("bin")).env("HOME", self.path("home"));
         command.env("KUBECONFIG", self.path("home/kubeconfig")).env("TERM", "xterm");
+
+        // Under `tests/coverage`, mqctl would otherwise write its counters to the working directory.
+        if let Some(file) = std::env::var_os("LLVM_PROFILE_FILE") {
+            command.env("LLVM_PROFILE_FILE", file);
+        }
         command
     }
 
