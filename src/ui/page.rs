@@ -193,12 +193,6 @@ impl From<&str> for Page {
     }
 }
 
-impl From<&String> for Page {
-    fn from(lines: &String) -> Self {
-        lines.as_str().into()
-    }
-}
-
 impl From<String> for Page {
     fn from(lines: String) -> Self {
         lines.as_str().into()

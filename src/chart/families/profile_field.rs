@@ -5,7 +5,6 @@
 pub enum ProfileField {
     Registry,
     Repository,
-    RepositoryWithRegistry,
     Tag,
     Replicas,
     Class,
@@ -23,10 +22,7 @@ impl ProfileField {
     /// The profile field that the value comes from.
     pub(crate) const fn field(self) -> &'static str {
         match self {
-            Self::Registry
-            | Self::Repository
-            | Self::RepositoryWithRegistry
-            | Self::AllowAnyImage => "image.repository",
+            Self::Registry | Self::Repository | Self::AllowAnyImage => "image.repository",
             Self::Tag => "image.tag",
             Self::Replicas => "replicas",
             Self::Class => "storage.class",

@@ -73,7 +73,6 @@ impl ClusterState {
             }
             "StorageClass" => self.storage_class = Existence::Present(()),
             "CronJob" => self.backup_job = Some(objects::read(object)?),
-            "Event" => self.events.push(objects::read(object)?),
             _ => {}
         }
         Ok(())

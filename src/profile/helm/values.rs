@@ -29,7 +29,6 @@ fn field_value(profile: &Profile, field: ProfileField, secret: &str) -> Option<V
     Some(match field {
         ProfileField::Registry => json!(image.registry),
         ProfileField::Repository => json!(image.repository),
-        ProfileField::RepositoryWithRegistry => json!(profile.image.repository),
         ProfileField::Tag => json!(profile.image.tag),
         ProfileField::Replicas => json!(profile.replicas),
         ProfileField::Class => json!(profile.storage.class.as_ref()?),

@@ -1,7 +1,5 @@
 //! One difference between the profile and the cluster.
 
-use std::fmt::{self, Display, Formatter};
-
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -102,12 +100,6 @@ impl Difference {
     }
 }
 
-impl Display for Difference {
-    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
-        self.text().fmt(formatter)
-    }
-}
-
 /// The property that differs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -203,11 +195,5 @@ impl Remedy {
             Self::Command(command) => command.clone(),
             Self::Profile(line) => Text::setting(line),
         }
-    }
-}
-
-impl Display for Remedy {
-    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
-        self.text().fmt(formatter)
     }
 }
