@@ -10,6 +10,7 @@ use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
+const BROKER_PODS: &str = "kubectl * get pods --selector *name=rabbitmq *";
 const CLAIMS: &str = "kubectl * get persistentvolumeclaims --output *";
 
 /// The short timeout cuts off the wait for counts that may be lagging.
@@ -311,6 +312,19 @@ fn the_journal_keeps_the_longest_queues_whatever_their_names() {
 }
 
 #[test]
+fn the_journal_keeps_only_the_consumers_that_its_queues_do_not_show() {
+    let consumers =
+        json!({"vhosts": ["/", "/", "/"], "names": ["busy", "gone", "late"], "counts": [1, 1, 1]});
+    let contents = broker_contents(
+        &[consumed("busy", 0), queue_contents("late", 5)],
+        &json!({"boot": 1, "consumers": consumers}),
+    );
+
+    let saved = interrupted(&contents, &contents).journal()["dataBefore"].take();
+    assert_eq!(saved["activity"][0]["consumers"], by_queue("late", 1));
+}
+
+#[test]
 fn a_forged_baseline_hides_no_loss() {
     let empty = idle_contents(&[queue_contents("orders", 0)]);
     let mut forged = interrupted(&empty, &empty).journal()["dataBefore"].take();
@@ -377,6 +391,25 @@ fn waits_for_counts_that_lag_after_a_boot() {
 }
 
 #[test]
+fn waits_for_a_silent_queue_only_if_all_brokers_are_ready() {
+    let full = idle_contents(&[queue_contents("q", 50)]);
+    let silent = idle_contents(&[with_fields(queue_contents("q", 0), &json!({"counts": [null]}))]);
+
+    for (is_ready, reason) in [(true, Value::Null), (false, json!("unresponsiveAfter"))] {
+        let world = World::installed();
+        world.answer_once(READ_CONTENTS, &full);
+        world.answer_once(READ_CONTENTS, &silent);
+        world.answer(READ_CONTENTS, &full);
+
+        let pods = PODS.map(|pod| objects::pod(pod, &objects::running(is_ready || pod != PODS[2])));
+        world.respond(BROKER_PODS, 0, &json!({"items": pods}).to_string(), "");
+
+        let report = world.run(&["restart", "prodmq", "--yes", "-o", "json"]).assert_exit(0).json();
+        assert_eq!(report["comparison"]["inconclusive"][0]["reason"], reason);
+    }
+}
+
+#[test]
 fn a_moved_volume_and_an_unbound_claim_are_no_loss() {
     let created = "2026-11-22T08:57:17Z";
     let mut pending = claim(1, &json!({}));
@@ -433,10 +466,7 @@ fn stopping_brokers_without_volumes_loses_their_queues() {
         pod["spec"]["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
         pod
     });
-    world.respond_once(
-        "kubectl * get pods --selector *name=rabbitmq *",
-        &json!({"items": pods}).to_string(),
-    );
+    world.respond_once(BROKER_PODS, &json!({"items": pods}).to_string());
 
     let run = world.run(&["stop", "prodmq", "--yes", "--confirm", "prodmq", "--timeout", "1s"]);
     assert!(error_of(&run).contains("queue `q1` is gone, along with 1,204 messages"), "{run}");

@@ -142,6 +142,19 @@ fn only_a_new_database_is_a_loss_after_someone_else_ran_the_brokers() {
 }
 
 #[test]
+fn clients_may_have_emptied_a_queue_since_a_shutdown_that_was_interrupted_long_ago() {
+    for (hours, exit_code) in [(0, 3), (7, 0)] {
+        let world = shut_down(&["stop"], &orders(100), &orders(0));
+        let since = jiff::Timestamp::now() - jiff::SignedDuration::from_hours(hours);
+        let mut saved = world.journal()["dataBefore"].take();
+        saved["shutdown"]["stage"] = json!({"inProgress": format!("{since:.0}")});
+        world.record("dataBefore", &saved);
+
+        run(&world, "start").assert_exit(exit_code);
+    }
+}
+
+#[test]
 fn a_new_claim_explains_a_loss_but_is_none_itself() {
     for (messages, exit_code) in [(100, 0), (0, 3)] {
         let world = shut_down(&["stop"], &orders(100), &orders(messages));

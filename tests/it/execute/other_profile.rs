@@ -5,6 +5,7 @@ use serde_json::json;
 
 use crate::fixtures::brokers::with_doctor_probes;
 use crate::fixtures::cluster::read_file;
+use crate::fixtures::outages::all_brokers_waiting;
 use crate::fixtures::plain_helm::{IMPORT_STABLE, installed_by_helm, stable};
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS, base64};
 use crate::harness::world::{PROFILE, World};
@@ -52,6 +53,22 @@ fn a_renamed_profile_confirms_once() {
     world.run(&["upgrade", "dev", "--confirm", "prodmq"]).assert_exit(0);
     world.run(&["stop", "prodmq", "--yes"]).assert_exit(64).assert_unchanged();
     world.run(&["stop", "dev", "--yes"]).assert_exit(0);
+}
+
+#[test]
+fn a_destructive_plan_is_refused_with_the_name_of_the_owner() {
+    let run = production().run(&["delete", "dev", "--purge", "--yes"]).assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.stderr.contains(&format!("error: {MISMATCH}")), "{run}");
+}
+
+#[test]
+fn any_profile_may_save_the_evidence_of_an_outage() {
+    let world = all_brokers_waiting();
+    world.record("profile", &json!("production"));
+
+    let run = world.run(&["recover", "prodmq", "--evidence-only"]).assert_exit(0);
+    assert_eq!(run.changing_verbs(), ["apply"], "{run}");
 }
 
 #[test]

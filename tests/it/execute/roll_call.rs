@@ -307,6 +307,15 @@ fn a_rerun_misses_an_application_that_the_interrupted_run_disconnected() {
 }
 
 #[test]
+fn a_shutdown_leaves_no_clients_for_a_later_run_to_expect() {
+    let world = lost_mailer();
+    world.run_killed("kill/before", "0", &["stop", "prodmq", "--yes"]);
+
+    assert!(world.journal()["dataBefore"].is_object());
+    assert_eq!(world.journal()["clientsBefore"], Value::Null);
+}
+
+#[test]
 fn rejects_a_forged_workload_name() {
     let world = World::installed();
     let workload = json!({"kind": "StatefulSet", "namespace": "rabbitmq", "name": "x --all"});

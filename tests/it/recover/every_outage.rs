@@ -144,6 +144,9 @@ impl<'a> Outage<'a> {
             "{states:?}: {option:?}"
         );
 
+        // A separate broker loses its volume, and none of these states is one.
+        assert!(details.separate_brokers.is_empty(), "{states:?}: {option:?}");
+
         // The brokers that stay members must be enough to serve clients.
         let members = states.len() - details.lost.len();
         assert!(2 * self.pods(&INTACT).len() > members, "{states:?}: {option:?}");

@@ -253,6 +253,34 @@ fn trusts_a_single_waiting_broker() {
 }
 
 #[test]
+fn trusts_the_memory_of_mnesia_only_in_a_lone_broker_without_a_log() {
+    for (has_log, waiting, is_trusted) in [(false, 1, true), (true, 1, false), (false, 2, false)] {
+        let mut nodes = nodes("3.10-parallel-term");
+        let reading = nodes[0].reading.as_mut().unwrap();
+        reading.vm =
+            Some(VmReport { downs: Some(vec!["rmq-1".to_owned()]), ..VmReport::default() });
+        if !has_log {
+            reading.peer_events.clear();
+        }
+
+        let began = reading.written.values().max().unwrap().plus(3600);
+        nodes[..waiting].iter_mut().for_each(|node| node.started = Some(began));
+        assert_eq!(order(nodes).is_before("rmq-1", "rmq-0"), is_trusted, "{has_log} {waiting}");
+    }
+}
+
+#[test]
+fn the_newest_broker_boots_alone_only_if_its_own_log_has_every_stop() {
+    let mut nodes = nodes("4.0-clean-ordered-012");
+    assert!(order(nodes.clone()).newest_boots_alone);
+
+    nodes[2].reading.as_mut().unwrap().peer_events.retain(|event| event.peer != "rmq-0");
+    let order = order(nodes);
+    assert_eq!(order.confidence, Confidence::Certain);
+    assert!(!order.together_is_safe());
+}
+
+#[test]
 fn ignores_shutdowns_before_the_last_start() {
     let booted = |nodes: &mut [BrokerEvidence]| {
         let reading = nodes[0].reading.as_mut().unwrap();

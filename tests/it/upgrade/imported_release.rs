@@ -3,7 +3,7 @@
 
 use insta::assert_snapshot;
 use mqctl::helm::record::ReleaseRecord;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::fixtures::assertions::assert_not_leaked;
 use crate::fixtures::charts::{external_release, helm_record};
@@ -11,7 +11,7 @@ use crate::fixtures::cluster::read_file;
 use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::plain_helm::{Family, bitnami, installed_by_helm, stable};
 use crate::harness::abbreviations::abbreviate;
-use crate::harness::objects::{COOKIE, PASSWORD};
+use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
@@ -252,4 +252,34 @@ fn with_another_helm_driver_that_uninstall_needs_the_release_name() {
     let run = world.run_with(("HELM_DRIVER", "configmap"), &["delete", "prodmq", "--yes"]);
     assert!(run.stderr.contains("Helm will delete Secret prodmq"), "{run}");
     run.assert_exit(64).assert_unchanged();
+}
+
+/// The next revision drops a Secret and a ConfigMap, both named `prodmq`, but has this volume.
+fn mounting_a_dropped_object(volume: &Value) -> World {
+    let world = taken_over(&stable());
+    let config_map = objects::named("ConfigMap", "prodmq");
+    world.object("configmap.prodmq", &config_map);
+    world.write("cluster/manifest", &format!("{}---\n{config_map}\n", stable().manifest("prodmq")));
+
+    let mut set = stable().stateful_set(MINE);
+    let pod = &mut set["spec"]["template"]["spec"];
+    pod["volumes"] = json!([volume]);
+    pod["initContainers"] =
+        json!([{"name": "setup", "volumeMounts": [{"name": "old", "mountPath": "/old"}]}]);
+    world.write("cluster/next", &json!({"manifest": format!("---\n{set}\n")}).to_string());
+    world
+}
+
+#[test]
+fn pods_may_still_mount_the_kept_secret() {
+    let volume = json!({"name": "old", "secret": {"secretName": "prodmq"}});
+    mounting_a_dropped_object(&volume).run(&["plan", "prodmq"]).assert_exit(0);
+}
+
+#[test]
+fn the_kept_secret_does_not_stand_in_for_a_config_map_of_the_same_name() {
+    let volume = json!({"name": "old", "configMap": {"name": "prodmq"}});
+    let run = mounting_a_dropped_object(&volume).run(&UPGRADE).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("ConfigMap"), "{run}");
 }

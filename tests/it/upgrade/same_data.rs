@@ -57,6 +57,12 @@ fn refuses_another_claim_directory_or_node_name() {
 }
 
 #[test]
+fn refuses_to_renumber_the_pods() {
+    let run = replacing("replicas: 3", "replicas: 3\n  ordinals: {start: 5}").run(&UPGRADE);
+    assert!(refused(&run, 78).contains("on volume `data-prodmq-5`"), "{run}");
+}
+
+#[test]
 fn accepts_another_spelling_of_the_same_place() {
     let base = "env:\n            - {name: RABBITMQ_MNESIA_BASE, value: /var/lib/rabbitmq/mnesia/}";
     for (old, new) in [("$(SPACE)", "rabbitmq"), ("POD", "MY_NAME"), ("env:", base)] {

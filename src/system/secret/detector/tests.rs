@@ -68,6 +68,8 @@ fn finds_unusual_forms_of_secrets() {
         "LDAP_PASSWORD=none;canary",
         "LDAP_PASSWORD=''canary",
         "LDAP_PASSWORD=canary.pem",
+        "LDAP_PASSWORD=$(PREFIX)&canary",
+        "LDAP_PASSWORD=$(PREFIX)canary==",
         "ssl_options.password = []canary",
         "HSM_PIN=canary",
         "TLS_PSK: canary",

@@ -36,6 +36,13 @@ fn keeps_errors_about_secrets() {
 }
 
 #[test]
+fn keeps_a_reference_below_a_secret_key() {
+    let values = json!({"password": {"name": "shop-login", "literal": "canary"}});
+    let [text] = masked([&values.to_string()]);
+    assert!(text.contains("shop-login") && !text.contains("canary"), "{text}");
+}
+
+#[test]
 fn masks_a_line_from_its_secret_on() {
     let stamp = "[pod/a/b] 2026-03-02 08:00:01.2+00:00 [error] <0.1.0>";
     let cases = [
