@@ -78,6 +78,41 @@ fn a_failing_plugin_runs_once_and_is_heard() {
     assert_eq!(logins(&world).len(), 1);
 }
 
+/// The request that makes kubectl refresh an `auth-provider` token.
+const REFRESH: &str = "* get --raw /version";
+
+fn use_auth_provider(world: &World, server: &str) {
+    let provider = json!({"name": "oidc", "config": {"id-token": "canary"}});
+    use_kubeconfig(world, server, &json!({"auth-provider": provider}));
+    world.respond(REFRESH, 0, "{}", "");
+}
+
+#[test]
+fn an_auth_provider_refreshes_once_for_each_token() {
+    let world = World::installed();
+    use_auth_provider(&world, "https://cluster.test");
+    world.fail_times("* delete * pod/*", 1, "error: Unauthorized");
+
+    let run = world.run(&RESTART).assert_exit(0);
+    assert_eq!(run.calls.iter().filter(|call| call.fits(REFRESH)).count(), 2, "{run}");
+}
+
+#[test]
+fn never_uses_the_token_for_another_cluster() {
+    let world = World::installed();
+    use_auth_provider(&world, "https://staging.test");
+    world.write("hold", REFRESH);
+    let mqctl =
+        world.command(&RESTART).stdin(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+
+    world.wait_for_call(REFRESH);
+    use_auth_provider(&world, "https://production.test");
+    world.remove("hold");
+
+    let said = String::from_utf8(mqctl.wait_with_output().unwrap().stderr).unwrap();
+    assert!(said.contains("the kube context now points to another cluster"), "{said}");
+}
+
 #[test]
 fn keeps_the_path_of_a_gateway() {
     let world = World::installed();
