@@ -98,6 +98,19 @@ fn an_auth_provider_refreshes_once_for_each_token() {
 }
 
 #[test]
+fn says_when_the_login_method_is_missing() {
+    let world = World::installed();
+    use_kubeconfig(&world, "https://cluster.test", &json!({"exec": {"command": "missing"}}));
+    let run = world.run(&RESTART).assert_exit(77);
+    assert!(run.stderr.contains("hint: install it"), "{run}");
+
+    world.respond(REFRESH, 1, "", "error: The gcp auth plugin has been removed.\nSee the website");
+    use_auth_provider(&world, "https://cluster.test");
+    let run = world.run(&RESTART).assert_exit(77);
+    assert!(run.stderr.contains("has been removed"), "{run}");
+}
+
+#[test]
 fn never_uses_the_token_for_another_cluster() {
     let world = World::installed();
     use_auth_provider(&world, "https://staging.test");

@@ -13,7 +13,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubeconfig::Kubeconfig;
 use crate::kube::target::Target;
 use crate::kube::{errors, kubectl};
-use crate::system::process::CommandRunner;
+use crate::system::process::{CommandOutput, CommandRunner};
 
 /// How many seconds before its expiry a token is renewed. kubectl won't do it until the last ten.
 const RENEWAL_MARGIN: i64 = 8;
@@ -47,7 +47,7 @@ impl AuthProvider {
             _ if runner.is_interrupted() => {
                 Err(Failure::new(ErrorKind::Interrupted, "interrupted"))
             }
-            _ => Err(Credential::unavailable(&errors::last_error_line(&reply))),
+            _ => Err(Credential::unavailable(&reason(&reply))),
         }
     }
 
@@ -60,6 +60,12 @@ impl AuthProvider {
         }
         Ok(kubeconfig.user_with_auth_provider(context).and_then(credential_of))
     }
+}
+
+/// If a provider has been removed from kubectl, the last line is only a link.
+fn reason(reply: &CommandOutput) -> String {
+    let headline = reply.stderr.lines().find_map(|line| line.strip_prefix("error: "));
+    headline.map_or_else(|| errors::last_error_line(reply), str::to_owned)
 }
 
 fn credential_of(user: &Value) -> Option<Credential> {

@@ -59,9 +59,11 @@ pub(super) fn log_in(
         }
         Err(error) => {
             let mut failure = failure(plugin, &format!("didn't start: {error}"));
-            if !plugin.install_hint.is_empty() {
-                failure.hints = vec![one_line(plugin.install_hint.trim()).into()];
-            }
+            let hint = match plugin.install_hint.trim() {
+                "" => "install it, or correct `exec.command` in your kubeconfig",
+                own => own,
+            };
+            failure.hints = vec![one_line(hint).into()];
             Err(failure)
         }
     }
