@@ -11,6 +11,8 @@ use nix::unistd::{Pid, gethostname};
 use super::process::{CommandRunner, CommandSpec, Program};
 use super::{clock, digest};
 
+const PROC: &str = "/proc";
+
 /// Enough information to check later whether a process is still running.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessIdentity {
@@ -18,25 +20,56 @@ pub struct ProcessIdentity {
     /// comparable if both match.
     pub machine: String,
     pub pid: String,
-    /// A time in the life of the process, in nanoseconds. It tells apart processes that share a PID.
+    /// Tells apart processes that share a PID: the start time in clock ticks since boot, or a
+    /// timestamp if the system doesn't report that.
     pub started: String,
 }
 
 /// Returns this process's identity, which is recorded in the Lease.
 pub(crate) fn current_process() -> ProcessIdentity {
-    static CURRENT: LazyLock<ProcessIdentity> = LazyLock::new(|| ProcessIdentity {
-        machine: machine_id(Path::new("/proc"), "sysctl").unwrap_or_default(),
-        pid: std::process::id().to_string(),
-        started: clock::now().as_nanosecond().to_string(),
+    static CURRENT: LazyLock<ProcessIdentity> = LazyLock::new(|| {
+        let proc = Path::new(PROC);
+        let pid = std::process::id().to_string();
+        let started = match ProcessStat::read(proc, &pid) {
+            Some(stat) => stat.started.to_string(),
+            None => clock::now().to_string(),
+        };
+        ProcessIdentity { machine: machine_id(proc, "sysctl").unwrap_or_default(), pid, started }
     });
     CURRENT.clone()
 }
 
 /// Whether a process is known to have exited. That can't be known if it ran on another machine, in
-/// another container or before a reboot, or if its PID has been reused.
+/// another container or before a reboot.
 pub(crate) fn has_exited(process: &ProcessIdentity) -> bool {
     let is_here = !process.machine.is_empty() && process.machine == current_process().machine;
-    is_here && is_unused_pid(&process.pid)
+    is_here && (is_unused_pid(&process.pid) || is_outlived_by_pid(Path::new(PROC), process))
+}
+
+/// Whether the PID now belongs to a zombie or to another process. Without /proc, mqctl can't tell,
+/// and waits for the Lease to expire.
+fn is_outlived_by_pid(proc: &Path, process: &ProcessIdentity) -> bool {
+    let Some(stat) = ProcessStat::read(proc, &process.pid) else { return false };
+    stat.is_zombie || process.started.parse().is_ok_and(|started: u64| started != stat.started)
+}
+
+/// Source: proc(5), fields 3 and 22 of `stat`.
+struct ProcessStat {
+    is_zombie: bool,
+    started: u64,
+}
+
+impl ProcessStat {
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: reads /proc")]
+    fn read(proc: &Path, pid: &str) -> Option<Self> {
+        let pid: u32 = pid.parse().ok()?;
+        let stat = fs_err::read_to_string(proc.join(format!("{pid}/stat"))).ok()?;
+
+        // The fields follow the program name, which may itself contain spaces and parentheses.
+        let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+        let is_zombie = matches!(fields.next()?, "Z" | "X");
+        Some(Self { is_zombie, started: fields.nth(18)?.parse().ok()? })
+    }
 }
 
 pub(crate) fn is_current(process: &ProcessIdentity) -> bool {
@@ -108,6 +141,28 @@ mod tests {
             let (machine, pid) = (machine.to_owned(), UNUSED_PID.to_owned());
             assert!(!has_exited(&ProcessIdentity { machine, pid, ..current_process() }));
         }
+    }
+
+    #[test]
+    fn recognizes_a_zombie_and_a_reused_pid() {
+        let proc = tempfile::tempdir().unwrap();
+        let is_gone = |started: &str| {
+            let (pid, started) = ("7".to_owned(), started.to_owned());
+            let process = ProcessIdentity { pid, started, ..ProcessIdentity::default() };
+            is_outlived_by_pid(proc.path(), &process)
+        };
+        let set_state = |state: &str| {
+            let stat = format!("7 (a) b) {state} {}500 0", "0 ".repeat(18));
+            fs_err::create_dir_all(proc.path().join("7")).unwrap();
+            fs_err::write(proc.path().join("7/stat"), stat).unwrap();
+        };
+        assert!(!is_gone("400"), "another user's process may be hidden");
+
+        set_state("S");
+        assert_eq!(["400", "500", "2027-01-01T00:00:00Z"].map(is_gone), [true, false, false]);
+
+        set_state("Z");
+        assert!(is_gone("500"));
     }
 
     #[test]
