@@ -8,6 +8,7 @@ use stand_in::Call;
 use super::calls;
 use super::commands::SIDE_BY_SIDE;
 use crate::fixtures::backups::restore_interrupted_at;
+use crate::fixtures::charts::with_operator_names;
 use crate::fixtures::queues::{LIST_QUEUES, queue_listing, queue_with_members};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
@@ -236,19 +237,6 @@ pub(super) fn operator() -> Hazard {
         world.object("rabbitmqclusters.rabbitmq.com.prodmq", &cluster);
     };
     undone_unless(cause, |call| call.line().contains("pauseReconciliation=true"))
-}
-
-fn with_operator_names(text: &str) -> String {
-    let names = [
-        ("data-prodmq", "persistence-prodmq"),
-        ("prodmq-0", "prodmq-server-0"),
-        ("prodmq-1", "prodmq-server-1"),
-        ("prodmq-2", "prodmq-server-2"),
-        ("prodmq-headless", "prodmq-nodes"),
-        ("statefulset.prodmq", "statefulset.prodmq-server"),
-        ("mqctl-rabbitmq-", "mqctl-rabbitmqcluster-"),
-    ];
-    names.iter().fold(text.to_owned(), |text, (old, new)| text.replace(old, new))
 }
 
 /// A controller reverts every change to the StatefulSet unless it's suspended.
