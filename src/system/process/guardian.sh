@@ -8,11 +8,15 @@
 trap '' HUP INT QUIT TERM
 PATH=$PATH:/usr/bin:/bin
 
-# Without pgrep, this only finds the descendants of a process that leads its own group.
+# Small container images have no pgrep.
+children() {
+  pgrep -P "$1" || cat /proc/"$1"/task/*/children
+}
+
 kill_tree() {
   # A stopped process can't start more children.
   kill -s STOP "$1" || return
-  for child in $(pgrep -P "$1"); do
+  for child in $(children "$1"); do
     kill_tree "$child"
   done
   kill -s KILL -- "-$1" || kill -s KILL "$1"
@@ -35,13 +39,6 @@ while read -r verb subject; do
         [ "$item" = "$subject" ] || set -- "$@" "$item"
       done
       ;;
-  esac
-done
-
-# Looking for descendants takes a moment, in which a tool could act on its truncated input.
-for item; do
-  case $item in
-    tree:*) kill -s STOP "${item#*:}" ;;
   esac
 done
 

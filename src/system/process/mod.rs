@@ -513,17 +513,12 @@ impl CommandRunner {
     ) -> Result<(Expression, Option<OpenInput>)> {
         let expression = self.without_input(call)?;
         let input = call.stdin.fill(secrets)?;
-        if call.stdin.stays_open() {
-            let (reader, open_input) = OpenInput::new(input)?;
-            return Ok((expression.stdin_file(reader), Some(open_input)));
+        if input.is_empty() && !call.stdin.stays_open() {
+            return Ok((expression.stdin_null(), None));
         }
 
-        let expression = if input.is_empty() {
-            expression.stdin_null()
-        } else {
-            expression.stdin_bytes(input.to_vec())
-        };
-        Ok((expression, None))
+        let (reader, open_input) = OpenInput::new(input)?;
+        Ok((expression.stdin_file(reader), call.stdin.stays_open().then_some(open_input)))
     }
 
     fn without_input(&self, call: &CommandSpec) -> Result<Expression> {

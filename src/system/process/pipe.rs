@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 
 use super::capture::Capture;
+use super::guardian::InputHolder;
 use super::{CommandRunner, CommandSpec, MAX_ERROR_OUTPUT, WAIT_SLICE, spawn};
 use crate::error::{ErrorKind, Failure};
 use crate::system::clock::Stopwatch;
@@ -110,6 +111,7 @@ impl CommandRunner {
         }
 
         let (reader, mut writer) = spawn::pipe()?;
+        let holder = InputHolder::start(&writer)?;
         let (stderr, stderr_pipe) = Capture::new(MAX_ERROR_OUTPUT)?;
         let expression =
             self.without_input(call)?.stdin_file(reader).stdout_null().stderr_file(stderr_pipe);
@@ -127,7 +129,7 @@ impl CommandRunner {
         if result.is_err() {
             child.kill();
         }
-        drop(writer);
+        drop((writer, holder));
 
         let status = child.wait()?;
         detector.require_no_stall(call)?;

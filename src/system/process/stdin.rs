@@ -11,6 +11,7 @@ use flate2::Compression;
 use flate2::bufread::GzEncoder;
 use zeroize::Zeroizing;
 
+use super::guardian::InputHolder;
 use super::{CommandOutput, spawn};
 use crate::error::Failure;
 use crate::system::secret::{SecretKind, SecretStore};
@@ -145,7 +146,7 @@ pub(crate) fn compress(bytes: &[u8]) -> Zeroizing<String> {
     Zeroizing::new(Zeroizing::new(segments.collect::<Vec<_>>()).join(","))
 }
 
-/// The write end of a stdin pipe, which stays open until this is dropped.
+/// The write end of a stdin pipe. It closes once all bytes are written and this is dropped.
 pub(super) struct OpenInput {
     _writer: JoinHandle<PipeWriter>,
 }
@@ -154,11 +155,13 @@ impl OpenInput {
     /// Also returns the child's end of the pipe.
     pub(super) fn new(bytes: Zeroizing<Vec<u8>>) -> io::Result<(PipeReader, Self)> {
         let (reader, mut writer) = spawn::pipe()?;
+        let holder = InputHolder::start(&writer)?;
 
         // Write on a thread, since the bytes may not fit in the pipe buffer. A child that doesn't
         // read them reports its own error.
         let writer = std::thread::spawn(move || {
             writer.write_all(&bytes).ok();
+            drop(holder);
             writer
         });
         Ok((reader, Self { _writer: writer }))

@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use super::capture::Capture;
 use super::child::Child;
 use super::filtered::Filters;
+use super::stdin::OpenInput;
 use super::{CommandOutput, CommandRunner, CommandSpec, SIGINT, WAIT_SLICE, into_text, spawn};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -54,7 +55,8 @@ impl CommandRunner {
         }
 
         if let Some(input) = input {
-            expression = expression.stdin_bytes(input);
+            let (reader, _) = OpenInput::new(Zeroizing::new(input.into()))?;
+            expression = expression.stdin_file(reader);
         }
         let mut filters = None;
         if output == Output::WithoutControlSequences {

@@ -22,6 +22,22 @@ echo $! >"$HOME/child-of-$$"
 echo "$! $KUBECONFIG" >>"$HOME/started"
 wait"#;
 
+/// On Linux, the real pgrep needs /proc. The end-to-end tests use that one.
+const PGREP: &str = r#"cat "$HOME/child-of-$2""#;
+
+/// A wrapper whose child starts to read the values once the guardian is looking for it.
+const LATE_READER: &str = r#"
+case "$*" in *'--values -'*) ;; *) exec "$HOME/../real/helm" "$@" ;; esac
+exec 3<&0
+(
+  until [ -e "$HOME/searching" ]; do /bin/sleep 0.05; done
+  /bin/cat <&3 >/dev/null
+  : >"$HOME/saw-the-end"
+) &
+echo $! >"$HOME/child-of-$$"
+echo $! >"$HOME/started"
+wait"#;
+
 fn replace_program(world: &World, program: &str, script: &str) {
     let path = world.path("bin").join(program);
     fs::create_dir_all(world.path("real")).unwrap();
@@ -48,10 +64,13 @@ struct Stuck {
 
 impl Stuck {
     fn inside(program: &str) -> Self {
+        Self::with_pgrep(program, PGREP)
+    }
+
+    fn with_pgrep(program: &str, pgrep: &str) -> Self {
         let world = with_context();
         replace_program(&world, program, HANGING_WRAPPER);
-        // On Linux, the real pgrep needs /proc. The end-to-end tests use that one.
-        replace_program(&world, "pgrep", r#"cat "$HOME/child-of-$2""#);
+        replace_program(&world, "pgrep", pgrep);
 
         let mut upgrade = world.command(&["upgrade", "prodmq", "--yes"]);
         let mqctl = upgrade.process_group(0).stderr(Stdio::null()).spawn().unwrap();
@@ -86,6 +105,37 @@ fn helm_and_kubectl_end_with_mqctl() {
         kill(stuck.pid(), Signal::SIGKILL).unwrap();
         stuck.assert_nothing_is_left();
     }
+}
+
+#[test]
+#[ignore = "needs /proc"]
+fn finds_the_children_of_a_wrapper_without_pgrep() {
+    let stuck = Stuck::with_pgrep("helm", "exit 127");
+    kill(stuck.pid(), Signal::SIGKILL).unwrap();
+    stuck.assert_nothing_is_left();
+}
+
+#[test]
+fn truncated_input_never_ends() {
+    let world = World::installed();
+    let more_than_a_pipe_holds = "x".repeat(200_000);
+    let values = format!("values: {{podAnnotations: {{note: {more_than_a_pipe_holds}}}}}");
+    world.profile("prodmq", &format!("format: 1\nnamespace: rabbitmq\n{values}\n"));
+
+    replace_program(&world, "helm", LATE_READER);
+    replace_program(&world, "pgrep", &format!(r#": >"$HOME/searching"; /bin/sleep 1; {PGREP}"#));
+
+    let mut upgrade = world.command(&["upgrade", "prodmq", "--yes"]);
+    let mut mqctl = upgrade.stderr(Stdio::null()).spawn().unwrap();
+    let reader = until("the wrapper's start", || {
+        let started = fs::read_to_string(world.path("home/started")).ok()?;
+        started.strip_suffix('\n').map(str::to_owned)
+    });
+    mqctl.kill().unwrap();
+    mqctl.wait().unwrap();
+
+    until("the reader's end", || has_ended(&reader).then_some(()));
+    assert!(!world.path("home/saw-the-end").exists());
 }
 
 /// The proxy isn't in the group that gets these signals.
