@@ -30,8 +30,8 @@ use crate::operations::brokers::offline::{self, Offline, PodHandling};
 use crate::operations::brokers::volumes::{check_permission, old_claims_selector};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::backup::BrokerCopy;
-use crate::system::conf;
 use crate::system::process::StdinPart;
+use crate::system::{conf, erlang};
 use crate::text::plurals::count;
 use crate::text::{Text, mqctl, text};
 use crate::ui::output::{self, format_age, format_bytes};
@@ -201,13 +201,17 @@ fn require_room(release: &Release, copy: &BrokerCopy, claim: &VolumeClaim) -> Re
 /// The `disk_free_limit` that mqctl's own charts derive from the size, unless the profile sets one.
 fn derived_disk_limit(release: &Release) -> Option<u64> {
     let profile = &release.profile;
-    let has_value = profile.values.get("diskFreeLimit").is_some_and(|it| !it.is_null() && it != "");
-    let configuration = profile.values.get("configuration").and_then(Value::as_str).unwrap_or("");
-    let is_set =
-        has_value || conf::settings(configuration).any(|it| it.key.starts_with("disk_free_limit."));
-
-    (profile.chart == ChartRef::Builtin && !is_set)
+    (profile.chart == ChartRef::Builtin && !sets_disk_limit(profile))
         .then(|| (profile.storage.size.bytes() / 8).min(4 << 30))
+}
+
+fn sets_disk_limit(profile: &Profile) -> bool {
+    let file = |name: &str| profile.values.get(name).and_then(Value::as_str).unwrap_or("");
+    let advanced = erlang::without_comments(file("advancedConfiguration"));
+
+    profile.values.get("diskFreeLimit").is_some_and(|it| !it.is_null() && it != "")
+        || conf::settings(file("configuration")).any(|it| it.key.starts_with("disk_free_limit."))
+        || erlang::terms(&advanced).any(|(key, ..)| key == "disk_free_limit")
 }
 
 /// The broker booted with its old volume's limit, which may be larger than the new volume.
@@ -293,4 +297,28 @@ fn helper_with_both(volumes: &Volumes<'_>, ordinal: usize) -> Value {
         mounts[1]["subPath"] = sub_path;
     }
     pod
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::profile;
+
+    #[test]
+    fn finds_a_disk_limit_wherever_a_profile_can_set_one() {
+        for (values, is_set) in [
+            ("diskFreeLimit: 5GB", true),
+            ("configuration: 'disk_free_limit.absolute = 5GB'", true),
+            ("advancedConfiguration: '[{rabbit, [{disk_free_limit, 5000000000}]}].'", true),
+            ("diskFreeLimit: ''", false),
+            ("configuration: '# disk_free_limit.absolute = 5GB'", false),
+            ("advancedConfiguration: '[]. % {disk_free_limit, 5000000000}'", false),
+        ] {
+            let file = format!("format: 1\nnamespace: mq\nvalues: {{{values}}}\n");
+            let profile = profile::read(&file, Path::new("mq.yaml")).unwrap();
+            assert_eq!(sets_disk_limit(&profile), is_set, "{values}");
+        }
+    }
 }
