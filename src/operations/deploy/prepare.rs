@@ -254,6 +254,7 @@ pub(crate) fn plan_change(
     let request = ChangeRequest {
         release,
         later: if finishes_step_first { &[] } else { later },
+        finishes_step_first,
         state,
         now: context.now(),
         credentials,

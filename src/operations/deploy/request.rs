@@ -29,6 +29,8 @@ pub struct ChangeRequest<'a> {
     pub release: &'a Release,
     /// The remaining version steps, if `release` is an intermediate RabbitMQ version.
     pub later: &'a [Release],
+    /// Whether this only finishes an interrupted version step, and leaves the rest to the next plan.
+    pub finishes_step_first: bool,
     /// The current state.
     pub state: &'a Live,
     pub now: Timestamp,

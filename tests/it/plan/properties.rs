@@ -187,6 +187,7 @@ fn planned(
         address_timeout: LIMIT,
         operation: DeployCommand::Install,
         later: &[],
+        finishes_step_first: false,
         opt_ins: OptIns::default(),
     };
     let given = ReleaseChange {

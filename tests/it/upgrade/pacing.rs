@@ -292,6 +292,29 @@ fn a_paused_version_step_only_goes_forward() {
     world.run(&plan).assert_exit(0);
 }
 
+/// On 4.2, these flags move the metadata to Khepri.
+#[test]
+fn finishing_an_intermediate_version_leaves_its_flags_to_the_next_plan() {
+    let world = super::to_version::with_next_image("4.0.5", "4.2.9");
+    world.profile("prodmq", &format!("{PROFILE}version: 4.3.8\n"));
+
+    let mut set = read(&world, SET);
+    set["metadata"]["annotations"]["mqctl/rollout-paused"] = "true".into();
+    set["spec"]["template"]["spec"] = read(&world, "pod.prodmq-0")["spec"].take();
+    set["spec"]["template"]["spec"]["containers"][0]["image"] = "rabbitmq:4.2.9-management".into();
+    world.object(SET, &set);
+
+    let mut secret = read(&world, "secret.prodmq-mqctl-credentials");
+    secret["metadata"]["annotations"]["mqctl/booted-tag"] = "4.0.5-management".into();
+    secret["metadata"]["annotations"]["mqctl/image-tag"] = "4.2.9-management".into();
+    world.object("secret.prodmq-mqctl-credentials", &secret);
+
+    let run = world.run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run"]);
+    let run = run.assert_exit(0);
+    assert!(run.stdout.contains("RabbitMQ 4.2.9-management"), "{run}");
+    assert!(!run.stdout.contains("Enable all stable feature flags"), "{run}");
+}
+
 #[test]
 fn pods_whose_image_has_only_a_digest_are_paused_too() {
     let world = good_change();

@@ -43,6 +43,11 @@ pub(crate) fn reset_fields(change: &ReleaseChange<'_>) -> Option<Step> {
 /// Enables all stable feature flags. This always follows a change, since a new version may bring
 /// new flags. Otherwise it's only needed if a broker reports disabled flags.
 pub(crate) fn enable_feature_flags(change: &ReleaseChange<'_>, is_changed: bool) -> Option<Step> {
+    // The next plan enables them, once it has checked the later steps and said what they do.
+    if change.finishes_step_first {
+        return None;
+    }
+
     let has_disabled_flags = change
         .statuses()
         .any(|status| status.flags_off.as_ref().is_some_and(|flags| !flags.is_empty()));
