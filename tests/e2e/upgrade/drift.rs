@@ -140,7 +140,9 @@ fn settings() {
     upgrade.kill_alone();
     assert_eq!(kinds(&world), ["setting", "plugin", "restart"]);
 
-    world.mqctl(&["upgrade", NAME, "--yes"]).expect(0).assert_stderr(&["Restarted mq-0"]);
+    let pods = world.namespace.pods();
+    world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
+    assert_ne!(world.namespace.pods(), pods);
     assert!(eval(&world, channel_max).contains("{ok,777}"));
     assert_told(&world, &[]);
 
