@@ -71,6 +71,7 @@ persistentVolumeClaimRetentionPolicy: {enabled: false, whenDeleted: Retain, when
 resources: {}
 # From 13.0.0: 384Mi, unless `resources` says otherwise.
 resourcesPreset: micro
+nodeSelector: {}
 podSecurityContext: {fsGroup: 999}
 containerSecurityContext: {runAsUser: 999, runAsNonRoot: true}
 livenessProbe: {enabled: true, initialDelaySeconds: 120, periodSeconds: 30, timeoutSeconds: 20, failureThreshold: 6}
