@@ -108,7 +108,7 @@ fn helm_and_kubectl_end_with_mqctl() {
 }
 
 #[test]
-#[ignore = "needs /proc"]
+#[ignore = "needs /proc; tests/run includes it"]
 fn finds_the_children_of_a_wrapper_without_pgrep() {
     let stuck = Stuck::with_pgrep("helm", "exit 127");
     kill(stuck.pid(), Signal::SIGKILL).unwrap();
