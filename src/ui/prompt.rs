@@ -7,6 +7,7 @@ use std::{fmt, io};
 use anyhow::Result;
 use dialoguer::theme::Theme;
 use dialoguer::{Input, Password, Select};
+use nix::sys::signal::{SigSet, Signal};
 
 use super::output;
 use crate::error::exit_code::ExitCode;
@@ -36,7 +37,7 @@ pub(crate) fn confirm(question: &str) -> Result<bool> {
 /// stop cleanly.
 pub(crate) fn confirm_midway(question: &str) -> bool {
     let input = Input::<String>::with_theme(&Question).with_prompt(question).allow_empty(true);
-    let answer = input.interact_text().inspect_err(|_| output::show_cursor());
+    let answer = undisturbed(|| input.interact_text()).inspect_err(|_| output::show_cursor());
     answer.is_ok_and(|answer| is_yes(&answer))
 }
 
@@ -90,7 +91,7 @@ pub(crate) fn select(prompt: &str, items: &[String]) -> Result<usize> {
 /// The user pressed Ctrl-C or closed the terminal. Nothing has been changed at this point.
 fn run_prompt<T>(ask: impl FnOnce() -> dialoguer::Result<T>) -> Result<T> {
     PROMPTING.store(true, Ordering::SeqCst);
-    let answer = ask();
+    let answer = undisturbed(ask);
     let is_interrupted = !PROMPTING.swap(false, Ordering::SeqCst);
 
     // `restore_terminal` won the race, and will print the message and exit. Park this thread so the
@@ -102,6 +103,18 @@ fn run_prompt<T>(ask: impl FnOnce() -> dialoguer::Result<T>) -> Result<T> {
     }
 
     answer.map_err(|dialoguer::Error::IO(error)| canceled(&error).into())
+}
+
+/// Leaves SIGCHLD to the other threads while `ask` runs. dialoguer takes any signal that interrupts
+/// its wait for Ctrl-C, so a child process that exits in the background would cancel the prompt.
+fn undisturbed<T>(ask: impl FnOnce() -> T) -> T {
+    let child_exits = SigSet::from(Signal::SIGCHLD);
+
+    // Changing the mask only fails if the arguments are invalid.
+    child_exits.thread_block().ok();
+    let answer = ask();
+    child_exits.thread_unblock().ok();
+    answer
 }
 
 /// The error for an unanswered prompt. In raw mode, Ctrl-C arrives as a key press, and dialoguer

@@ -1,5 +1,9 @@
 //! Terminal prompts: confirmation, typed names and Ctrl-C.
 
+use std::thread::sleep;
+use std::time::Duration;
+
+use rexpect::process::Signal;
 use rexpect::session::spawn_command;
 use stand_in::Call;
 
@@ -109,6 +113,23 @@ fn ctrl_c_at_a_prompt_changes_nothing_and_restores_the_cursor() {
             "{words:?}"
         );
     }
+}
+
+#[test]
+fn a_child_process_that_exits_does_not_cancel_a_prompt() {
+    let world = World::with_secrets();
+    let mut session = at_terminal(&world, &["install", "prodmq"]);
+    session.exp_string("Continue?").unwrap();
+
+    // The question appears a moment before mqctl starts to wait for the answer.
+    for _ in 0..10 {
+        session.process_mut().signal(Signal::SIGCHLD).unwrap();
+        sleep(Duration::from_millis(20));
+    }
+
+    session.send_line("y").unwrap();
+    let (words, code) = read_until_exit(session);
+    assert_eq!((code, changes(&world)), (0, 3), "{words}");
 }
 
 #[test]
