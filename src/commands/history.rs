@@ -54,7 +54,7 @@ pub(crate) fn run(args: &HistoryArgs, context: &Context) -> Result<ExitCode> {
         refusal.unchanged = false;
         return Err(refusal.into());
     }
-    live.expire_stale_lease(context.now());
+    live.judge_lease(&context.tools, &release, context.now());
 
     let is_locked = live.lease.as_ref().is_some_and(|lease| !lease.is_expired);
     let if_last = match (is_locked, live.is_lease_hidden) {

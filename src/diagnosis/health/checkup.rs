@@ -163,7 +163,7 @@ fn judge(
     }
 
     journal::verify(&context.tools, release, &mut state)?;
-    state.expire_stale_lease(context.now());
+    state.judge_lease(&context.tools, release, context.now());
     state.drop_spent_record(&answered(&names.pods, &answers));
 
     let mut queues = Queues::from_answers(&answers, &state.expected_pods(names));

@@ -4,11 +4,14 @@ use anyhow::Result;
 
 use super::StateQuery;
 use super::query::OPTIONAL_KINDS;
+use crate::kube::lease;
 use crate::kube::read::Objects;
 use crate::kube::target::Target;
+use crate::kube::tools::Tools;
 use crate::live::failed_read::{FailedRead, Read};
 use crate::live::ownership;
 use crate::live::state::ClusterState;
+use crate::profile::Release;
 
 impl StateQuery<'_> {
     /// Returns the release's state, plus any forbidden reads of Secrets and `ConfigMaps`. The other
@@ -38,6 +41,23 @@ impl StateQuery<'_> {
 }
 
 impl ClusterState {
+    /// For reports: decides whether the Lease's holder was at work when the objects were read.
+    pub(crate) fn judge_lease(&mut self, tools: &Tools, release: &Release, now: jiff::Timestamp) {
+        let has_open_entry = self.journal.history.last().is_some_and(|it| it.outcome.is_none());
+        let is_in_progress = has_open_entry || self.operation().is_some();
+        let Some(held) = &mut self.lease else { return };
+
+        // The process may have finished normally since then. If so, it has released its Lease.
+        if held.is_expired
+            && let Ok(current) = lease::fetch(tools, &release.target, &release.names.lease)
+        {
+            held.is_expired = current.is_some_and(|current| current.has_same_holder(held));
+        }
+
+        // A process on another machine counts as dead once it has stopped renewing the Lease.
+        held.is_expired |= is_in_progress && held.is_stale(now);
+    }
+
     /// Reports a failed read if the StatefulSet is annotated as part of this release but Helm
     /// doesn't list it.
     pub(crate) fn lost_release(&self, target: &Target) -> Option<FailedRead> {

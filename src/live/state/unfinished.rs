@@ -234,16 +234,6 @@ impl ClusterState {
         lease.is_expired && has_succeeded && is_same_run
     }
 
-    /// For reports: an operation counts as interrupted once its process has stopped renewing the
-    /// Lease.
-    pub(crate) fn expire_stale_lease(&mut self, now: jiff::Timestamp) {
-        let has_open_entry = self.journal.history.last().is_some_and(|it| it.outcome.is_none());
-        let is_in_progress = has_open_entry || self.operation().is_some();
-        if let Some(lease) = &mut self.lease {
-            lease.is_expired |= is_in_progress && lease.is_stale(now);
-        }
-    }
-
     /// Without a profile, `migrate --retire` stops a release, and `delete` cannot finish that.
     fn retires_by_stopping(&self) -> bool {
         let is_stopped = self.journal.stop.is_some();

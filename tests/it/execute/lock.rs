@@ -54,6 +54,23 @@ fn killed() -> World {
 }
 
 #[test]
+fn a_command_that_finishes_during_a_report_was_not_interrupted() {
+    for command in ["status", "doctor"] {
+        let world = killed();
+        let report = || world.run(&[command, "prodmq"]);
+        assert!(report().stdout.contains("was interrupted"), "{}", report());
+
+        // The report's first read sees the Lease, which the process then releases as it exits.
+        let lease = fs::read_to_string(world.path(LEASE)).unwrap();
+        fs::remove_file(world.path(LEASE)).unwrap();
+        world.respond_once("* json lease/*", &lease);
+
+        let run = report();
+        assert!(!run.stdout.contains("interrupted"), "{run}");
+    }
+}
+
+#[test]
 fn replaces_the_lease_of_a_dead_process_at_once() {
     let world = killed();
     let left: serde_json::Value =

@@ -80,7 +80,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     }
 
     let release = &state.with_installed_version(release);
-    state.expire_stale_lease(context.now());
+    state.judge_lease(&context.tools, release, context.now());
     failed.extend(add_helm_release(release, helm, &mut state));
     silent_nodes::mark(&mut state.pods, &names.pods, probes);
     let logs = if state.lost_pods().is_empty() {
