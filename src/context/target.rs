@@ -37,7 +37,10 @@ impl Context {
 
         let namespace = self.globals.namespace.as_deref().map(parse_namespace).transpose()?;
         let namespace = if profile.discovered.is_some() { None } else { namespace };
-        Ok(profile.target(self.globals.kubeconfig.clone(), context, namespace))
+        let target = profile.target(self.globals.kubeconfig.clone(), context, namespace);
+
+        command_name::set_cluster_flags(target.cluster_flags("--context"));
+        Ok(target)
     }
 
     /// Adds this run's `--kubeconfig`, `--context` and namespace to the commands that mqctl

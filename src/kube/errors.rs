@@ -332,7 +332,7 @@ impl Cause {
             Self::Login => {
                 let hint = "the kube context's credentials are invalid or expired; log in again or \
                      use a different --context";
-                let test = Command::new(["kubectl", "auth", "whoami"])
+                let test = Command::kubectl(["auth", "whoami"])
                     .comment("checks whether the API server accepts your credentials");
                 failure.hint(hint).hint(test)
             }
@@ -354,7 +354,7 @@ impl Cause {
                 failure.hint(hint).code(ErrorCode::Unreachable)
             }
             Self::Unreachable => {
-                let hint = Command::new(["kubectl", "cluster-info"])
+                let hint = Command::kubectl(["cluster-info"])
                     .comment("checks whether the API server responds");
                 failure.hint(hint).code(ErrorCode::Unreachable)
             }
@@ -383,12 +383,12 @@ pub(crate) fn missing_permission(stderr: &str) -> Option<String> {
 fn kubelet_hint(stderr: &str) -> Text {
     let message = stderr.to_lowercase();
     if contains_any(&message, &["tls:", "x509", "certificate"]) {
-        Command::new(["kubectl", "get", "csr"])
+        Command::kubectl(["get", "csr"])
             .comment("approve the kubelets' pending requests: kubectl certificate approve NAME")
     } else if contains_any(&message, &["unauthorized", "forbidden"]) {
         "the API server's kubelet client needs the ClusterRole `system:kubelet-api-admin`".into()
     } else {
-        Command::new(["kubectl", "get", "nodes"])
+        Command::kubectl(["get", "nodes"])
             .comment("the API server needs access to port 10250 on every node")
     }
 }

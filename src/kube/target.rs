@@ -93,14 +93,22 @@ impl Target {
     }
 
     fn command_line(&self, program: &str, context_flag: &str, arguments: &[&str]) -> Command {
-        let mut command = Command::new([program]);
+        Command::new([program])
+            .args(self.cluster_flags(context_flag))
+            .args(["--namespace", &self.namespace])
+            .args(arguments)
+    }
+
+    /// The flags that select the cluster. Helm and kubectl have different names for `context_flag`.
+    pub(crate) fn cluster_flags(&self, context_flag: &str) -> Vec<String> {
+        let mut flags = Vec::new();
         if let Some(file) = &self.kubeconfig {
-            command = command.args(["--kubeconfig", &file.to_string_lossy()]);
+            flags.extend(["--kubeconfig".to_owned(), file.display().to_string()]);
         }
         if let Some(context) = &self.context {
-            command = command.args([context_flag, context]);
+            flags.extend([context_flag.to_owned(), context.clone()]);
         }
-        command.args(["--namespace", &self.namespace]).args(arguments)
+        flags
     }
 
     /// Returns the first line of a report: the kube context, the namespace and the release.

@@ -41,6 +41,11 @@ impl Command {
         Self { program: Program::Other, words: Vec::new() }.args(words)
     }
 
+    /// A kubectl command about this run's cluster as a whole, for code that has no `Target`.
+    pub(crate) fn kubectl(words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        Self::new(["kubectl"]).args(command_name::cluster_flags()).args(words)
+    }
+
     /// Omits the cluster selection flags, for mqctl commands that don't need them, such as
     /// `explain` or `--help`.
     #[must_use]

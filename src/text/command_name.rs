@@ -20,6 +20,9 @@ static IS_PLUGIN: OnceLock<bool> = OnceLock::new();
 /// The flags that select this run's cluster and namespace. Suggested commands need to repeat them.
 static TARGET_FLAGS: Mutex<String> = Mutex::new(String::new());
 
+/// The kubectl flags for the first cluster that this run selected.
+static CLUSTER_FLAGS: OnceLock<Vec<String>> = OnceLock::new();
+
 /// All subcommand names. They're injected because the CLI definition is in a higher layer.
 static COMMANDS: OnceLock<Vec<String>> = OnceLock::new();
 
@@ -50,6 +53,14 @@ pub(crate) fn set_target_flags(flags: [(&str, Option<&str>); 3]) {
 
 pub(super) fn target_flags() -> String {
     TARGET_FLAGS.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+pub(crate) fn set_cluster_flags(flags: Vec<String>) {
+    CLUSTER_FLAGS.get_or_init(|| flags);
+}
+
+pub(super) fn cluster_flags() -> &'static [String] {
+    CLUSTER_FLAGS.get().map(Vec::as_slice).unwrap_or_default()
 }
 
 /// This run's command line with `flag` removed, or `None` if the user didn't pass it or the line

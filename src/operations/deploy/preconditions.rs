@@ -150,9 +150,7 @@ fn missing_storage_class(request: &ChangeRequest<'_>) -> Option<Failure> {
     let desired = request.release.profile.storage.class.as_deref().unwrap_or_default();
     let message = format!("`storage.class`: the cluster has no StorageClass `{desired}`");
     let hint = match state.storage_classes.as_deref() {
-        None => {
-            Command::new(["kubectl", "get", "storageclasses"]).comment("mqctl could not list them")
-        }
+        None => Command::kubectl(["get", "storageclasses"]).comment("mqctl could not list them"),
         Some([]) => "no StorageClasses are available".into(),
         Some(classes) => text!["available: ", classes.join(", ")],
     };

@@ -197,7 +197,7 @@ fn namespace_warnings(name: &str, state: &ClusterState) -> Vec<Text> {
         warnings.push(text![
             format!("namespace `{name}` doesn't exist, and you aren't allowed to create it. "),
             "Ask an administrator to run ",
-            Command::new(["kubectl", "create", "namespace", name]),
+            Command::kubectl(["create", "namespace", name]),
         ]);
     }
 

@@ -154,7 +154,7 @@ fn shows_the_secrets_file_without_a_cluster() {
     profile and secrets file   e79a…46         set
     Secret in the cluster      unknown         unknown
     error: `kubectl get`: unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout
-    hint: kubectl cluster-info
+    hint: kubectl --context test cluster-info
           # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");

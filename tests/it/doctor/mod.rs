@@ -320,7 +320,7 @@ fn reports_an_unreachable_cluster() {
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the state of `prodmq` is unknown: `kubectl get`: unable to connect to the server: i/o timeout
-    hint: kubectl cluster-info
+    hint: kubectl --context test cluster-info
           # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");

@@ -73,14 +73,14 @@ fn reports_an_unreachable_cluster() {
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `kubectl get`: unable to connect to the server: The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?
-    hint: kubectl cluster-info
+    hint: kubectl --context test cluster-info
           # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");
     assert_snapshot!(refused(&world.run(&["status", "prodmq"]), 69), @"
     $ mqctl status prodmq   [exit 69]
     error: the state of `prodmq` is unknown: `kubectl get`: unable to connect to the server: The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?
-    hint: kubectl cluster-info
+    hint: kubectl --context test cluster-info
           # checks whether the API server responds
     see: mqctl explain UNREACHABLE
     ");

@@ -42,7 +42,8 @@ fn does_not_call_an_unlisted_storage_class_the_only_one() {
     world.respond("kubectl * get storageclasses *", 1, "", REFUSED);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
     assert!(
-        run.stderr.contains("hint: kubectl get storageclasses") && !run.stderr.contains("none"),
+        run.stderr.contains("hint: kubectl --context test get storageclasses")
+            && !run.stderr.contains("none"),
         "{run}"
     );
 }

@@ -99,7 +99,7 @@ fn reports_missing_permissions() {
       +  Write prodmq.secrets.yaml    Erlang cookie and password: generated, 32 characters, mode 0600
 
     warning: namespace `rabbitmq` doesn't exist, and you aren't allowed to create it. Ask an administrator to run
-             kubectl create namespace rabbitmq
+             kubectl --context test create namespace rabbitmq
     warning: you're missing permissions needed to install in namespace `rabbitmq`: create statefulsets
     ");
 }

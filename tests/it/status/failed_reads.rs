@@ -96,9 +96,9 @@ fn reports_unknown_after_any_failed_read() {
 
 /// What kubectl prints when the API server can't reach a kubelet.
 const UNREACHABLE_KUBELETS: [(&str, &str); 3] = [
-    ("remote error: tls: internal error", "kubectl get csr"),
+    ("remote error: tls: internal error", "kubectl --context test get csr"),
     ("dial tcp 192.0.2.1:10250: i/o timeout", "port 10250"),
-    ("x509: certificate signed by unknown authority", "kubectl get csr"),
+    ("x509: certificate signed by unknown authority", "kubectl --context test get csr"),
 ];
 
 #[test]
