@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::harness::amqp::{Broker, Kind};
 use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::harness::kills::kill_after;
+use crate::harness::outage::{BOOT, ready};
 use crate::harness::runner::Test;
 use crate::harness::running::RunResult;
 use crate::harness::world::{NAME, World};
@@ -307,6 +308,7 @@ fn queue_that_failed_to_recover() {
         POD,
         &format!("rabbitmqctl stop_app && chmod 000 {stores} && rabbitmqctl start_app"),
     );
+    world.namespace.until("the broker is ready again", BOOT, |it| ready(&it.object("pod", POD)));
     write(&world, "profiles/d.json", &json!({"vhosts": [{"name": "/"}]}));
 
     let prune =
