@@ -522,11 +522,11 @@ mod tests {
         let cases = [
             (
                 "Error from server: error dialing backend: remote error: tls: internal error",
-                "kubectl get csr",
+                "get csr",
             ),
             (
                 "Error from server: Get \"https://192.0.2.1:10250/containerLogs/a/b/c\": x509: certificate has expired",
-                "kubectl get csr",
+                "get csr",
             ),
             (
                 "Error from server: error dialing backend: dial tcp 192.0.2.1:10250: i/o timeout",
