@@ -43,7 +43,8 @@ pub(super) fn tests() -> Vec<Test> {
         test("Khepri", builtin(KHEPRI, 3), |cluster| cluster.comes_back_unaided(FIRST_IS_STALE)),
         test("two brokers, bitnami", bitnami(2), two_in_parallel),
         test("policies, stable", Setup::family(Family::Stable, Helm::Three, 3), policies),
-        test("a boot gets ahead of recover, bitnami", bitnami(3), lost_race),
+        // The brokers have to boot before the delayed kubectl call times out.
+        test("a boot gets ahead of recover, bitnami", bitnami(3), lost_race).alone(),
         test("stop and start, bitnami", bitnami(4), ordered_restarts).alone(),
     ];
     tests.into_iter().map(Test::long).collect()
