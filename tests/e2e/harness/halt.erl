@@ -18,6 +18,10 @@ run(Pods) ->
     %% and is not needed.
     rpc:multicall(Chosen, mnesia, sync_log, [], 10000),
 
+    %% Ra saves the name of a new quorum queue up to a second after it's declared. A broker that
+    %% ends sooner comes back with an empty member, even if it has confirmed messages.
+    rpc:multicall(Chosen, dets, sync, [ra_directory_reverse], 10000),
+
     %% Each VM stands still before it ends, so that even on a busy machine none lives to see another
     %% go. This one waits until it has told the others.
     Halt = fun(Delay) ->
