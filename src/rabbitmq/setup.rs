@@ -13,7 +13,8 @@ pub struct Listeners {
     pub authority_file: Option<String>,
     /// The AMQP listeners expect every connection to begin with a PROXY protocol header.
     pub requires_proxy_protocol: bool,
-    /// Where the broker sends stream clients after their first connection, if the plugin is running.
+    /// Where the broker sends stream clients after their first connection, if the plugin has a port
+    /// without TLS.
     pub stream_redirect: Option<StreamRedirect>,
 }
 

@@ -28,8 +28,12 @@ listeners() ->
 
 stream_redirect(undefined) -> null;
 stream_redirect(_Supervisor) ->
-    mqctl_errors:or_null(
-      fun() -> #{host => text(rabbit_stream:host()), port => rabbit_stream:port()} end).
+    mqctl_errors:or_null(fun() -> plain_stream_address(rabbit_stream:port()) end).
+
+
+%% The port is `undefined` if the plugin only listens for TLS.
+plain_stream_address(undefined) -> null;
+plain_stream_address(Port) -> #{host => text(rabbit_stream:host()), port => Port}.
 
 
 %% Returns `null` if another backend can supply users or permissions.

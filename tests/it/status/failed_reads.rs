@@ -526,3 +526,14 @@ fn a_missing_function_costs_one_fact() {
         assert_eq!(run.json()["failedReads"], expected, "{run}");
     }
 }
+
+#[test]
+fn a_malformed_status_is_not_reported_as_silence() {
+    let world = healthy();
+    let probe = doctor_probe("prodmq-1", true).replace("asked {", r#"asked {"listeners":7,"#);
+    world.write("cluster/probe.prodmq-1", &probe);
+
+    let run = world.run(&["doctor", "prodmq", "-o", "json"]).assert_exit(69);
+    let reason = &run.json()["failedReads"][0]["reason"];
+    assert_eq!(reason, "the broker's status is incomplete or malformed", "{run}");
+}

@@ -88,7 +88,12 @@ impl ProbeOutput {
 
         // Did the broker's Erlang VM respond?
         let has_answered = reading.vm.is_some_and(|vm| vm != VmReport::default());
-        let error = reading.vm_error.unwrap_or_else(|| "the broker did not respond".to_owned());
+        let problem = if has_answered {
+            "the broker's status is incomplete or malformed"
+        } else {
+            "the broker did not respond"
+        };
+        let error = reading.vm_error.unwrap_or_else(|| problem.to_owned());
         if !must_answer(pod, &error) || (has_answered && !needs_status) {
             return None;
         }
