@@ -116,15 +116,18 @@ fn switched(world: &mut World) {
         world.mqctl(&UPGRADE).expect(0).assert_stderr(&["restarts all of them together", LOGIN]);
         assert_eq!(encrypted_peers(world), if is_on { "1" } else { "0" });
     }
+    assert_eq!(findings(world), [""; 0]);
+
+    // This comes after `doctor`, which would report the failed handshake.
     let without_certificate =
         "timeout 60 openssl s_client -tls1_2 -connect localhost:25672 </dev/null 2>&1 || true";
     let refused = world.namespace.shell(world.pod(0), without_certificate);
     assert!(refused.contains("alert handshake failure"), "{refused}");
+
     world.namespace.shell(world.pod(1), "sh /mqctl/scripts/pre-stop.sh 60");
     world.namespace.until("the hook has reached the broker", BOOT, |namespace| {
         namespace.kubectl(&["logs", world.pod(1), "--container", "rabbitmq"]).contains("pre-stop: ")
     });
-    assert_eq!(findings(world), [""; 0]);
     assert_back(world, &password);
 }
 
