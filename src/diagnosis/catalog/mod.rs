@@ -17,6 +17,7 @@ use crate::system::pattern::pattern;
 use crate::text::Command;
 use crate::text::mqctl;
 
+pub(crate) mod discarded;
 pub(crate) mod search;
 
 const FILES: [&str; 4] = [
@@ -125,7 +126,7 @@ pub enum Origin {
     State,
     /// A running broker's log, showing that it discarded unreadable data at startup.
     Loss,
-    /// Like `Loss`, but for replicated data.
+    /// Like `Loss`, but for replicated data. The named groups in its patterns identify that data.
     LossOfCopy,
     /// A running broker's reason for closing a connection or channel.
     Client,

@@ -179,9 +179,9 @@
   code: DATA-LOST
   origin: loss-of-copy
   patterns:
-    - 'Quorum queue recovery: configured member of .* was not found on this node'
+    - 'Quorum queue recovery: configured member of (?<queue>.*) was not found on this node'
   fix: republish its messages and check the storage
-  risk: its messages are already lost
+  risk: its messages are already lost, unless a broker with an intact copy became the leader
   source: seen with RabbitMQ 4.3.6
   example: 'Quorum queue recovery: configured member of queue ''q'' in vhost ''/'' was not found on this node. Starting member as a new one.'
 

@@ -324,9 +324,12 @@ impl Unfinished {
                 subject = "rollback";
                 finish = abandon.clone();
             }
-            let left = count(state.awaiting_rollout().len(), "broker");
+            let left = match state.awaiting_rollout().len() {
+                0 => String::new(),
+                brokers => format!(" with {} to go", count(brokers, "broker")),
+            };
             description = format!(
-                "the {subject} of `{release}` is paused with {left} to go (plain Helm won't resume it)"
+                "the {subject} of `{release}` is paused{left} (plain Helm won't resume it)"
             );
         }
         Self { kind, description, finish, abandon }

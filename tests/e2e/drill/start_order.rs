@@ -16,7 +16,7 @@ use crate::harness::findings::{DOCTOR, codes, until_first};
 use crate::harness::messages::MESSAGES;
 use crate::harness::nodes::{cut_off, heal};
 use crate::harness::outage::{
-    AUTO, BOOT, PODS, Removed, assert_no_trace, crash, eval, halt, ready,
+    AUTO, BOOT, PODS, Removed, assert_no_trace, crash, deadlock, eval, halt, ready,
 };
 use crate::harness::runner::Test;
 use crate::harness::running::{Running, becomes};
@@ -41,6 +41,7 @@ pub(super) fn tests() -> Vec<Test> {
             .on_test_cluster("ipv4"),
         test("five brokers", builtin(MNESIA, 5), five_behind_the_gate).alone(),
         test("Khepri", builtin(KHEPRI, 3), |cluster| cluster.comes_back_unaided(FIRST_IS_STALE)),
+        test("a queue that most brokers forgot", builtin(KHEPRI, 3), forgotten_queue),
         test("two brokers, bitnami", bitnami(2), two_in_parallel),
         test("policies, stable", Setup::family(Family::Stable, Helm::Three, 3), policies),
         // The brokers have to boot before the delayed kubectl call times out.
@@ -101,6 +102,21 @@ fn minorities(cluster: &mut Cluster) {
     refusal.assert_stderr(&["a network partition separated", "mqctl force-boot mq --broker mq-1"]);
     cluster.world().mqctl(&["force-boot", NAME, "--broker", "mq-1", "--confirm", NAME]).expect(0);
     cluster.audit();
+}
+
+/// Ra saves the name of a new quorum queue up to a second late, so a power failure can leave its
+/// files without one. RabbitMQ then starts the queue empty, which mqctl can only report.
+fn forgotten_queue(cluster: &mut Cluster) {
+    let world = cluster.world();
+    for pod in ["mq-1", "mq-2"] {
+        eval(world, pod, "ok = dets:delete(ra_directory_reverse, '%2F_quorum').");
+    }
+    deadlock(world, &[&PODS]);
+
+    let loss = "a quorum queue started empty";
+    world.mqctl(&AUTO).expect(0).assert_stderr(&[loss, "mqctl doctor mq"]);
+    let report = world.mqctl(&["doctor", NAME]);
+    assert!(report.stdout.contains(loss), "{}", report.summary());
 }
 
 fn two_in_parallel(cluster: &mut Cluster) {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::causes::crashed;
 use super::findings::at;
-use crate::fixtures::brokers::{recorded_log, with_pod_prefix};
+use crate::fixtures::brokers::{forgotten_queue, recorded_log, with_pod_prefix};
 use crate::fixtures::recordings::{Scenario, recorded_scenario};
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
@@ -100,6 +100,22 @@ fn reports_data_that_a_start_has_dropped_unless_peers_have_it() {
     {
         assert!(page.contains(words), "{words}: {page}");
     }
+}
+
+#[test]
+fn reports_a_quorum_queue_that_most_brokers_started_without() {
+    let codes = |second_queue: &str, seconds_later: i64| {
+        let mut scenario = recorded_scenario("healthy-khepri");
+        for (broker, queue, age) in [(1, "a", 300), (2, second_queue, 300 - seconds_later)] {
+            let line = forgotten_queue(&at(&scenario, -age), queue);
+            scenario.logs[broker] += &format!("\n{line}");
+        }
+        scenario.codes()
+    };
+
+    assert_eq!(codes("a", 2), [ErrorCode::DataLost]);
+    assert_eq!(codes("b", 2), [], "each queue still has a majority");
+    assert_eq!(codes("a", 120), [], "the first broker had time to catch up");
 }
 
 /// Installs a release whose last broker logs this on two startup attempts.

@@ -4,6 +4,7 @@ use insta::assert_snapshot;
 use serde_json::json;
 use stand_in::Call;
 
+use crate::fixtures::brokers::{forgotten_queue, with_pod_prefix};
 use crate::fixtures::cluster::stateful_set_with_policy;
 use crate::fixtures::commands::RECOVER_AUTO;
 use crate::fixtures::outages::{
@@ -12,6 +13,7 @@ use crate::fixtures::outages::{
 };
 use crate::fixtures::queues::{COUNT_QUEUES, counted_queue, queue_listing, queue_with_members};
 use crate::harness::objects::{self, PODS};
+use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 use crate::recover::permissions::stranger;
 
@@ -98,6 +100,30 @@ fn counts_messages_first_if_a_broker_is_running() {
             .contains("37 queues, each with a leader, 1,204 messages (1,204 messages before)"),
         "{run}"
     );
+}
+
+/// Returns the output of a recovery after these pods started without a quorum queue at `time`.
+fn recover_after_forgetting(pods: &[&str], time: &str) -> Transcript {
+    let world = one_serves();
+    for pod in pods {
+        let log = with_pod_prefix(pod, &forgotten_queue(time, "orders"));
+        world.write(&format!("cluster/log.{pod}"), &log);
+    }
+    world.run(&RECOVER_AUTO).assert_exit(0)
+}
+
+#[test]
+fn warns_of_a_queue_that_most_brokers_have_just_discarded() {
+    let warning = "a quorum queue started empty";
+    let now = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
+
+    let run = recover_after_forgetting(&PODS[1..], &now);
+    assert!(run.stderr.contains(warning) && run.stderr.contains("mqctl doctor prodmq"), "{run}");
+
+    for (pods, time) in [(&PODS[2..], now.as_str()), (&PODS[1..], "2020-01-01T00:00:00Z")] {
+        let run = recover_after_forgetting(pods, time);
+        assert!(!run.stderr.contains(warning), "{run}");
+    }
 }
 
 /// The first count finds this many queues, with all messages in the first queue.

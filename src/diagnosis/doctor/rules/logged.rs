@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::applications::blame;
+use crate::diagnosis::catalog::discarded::{self, Discarded};
 use crate::diagnosis::catalog::search;
 use crate::diagnosis::catalog::{self, ComputedFix, Match, Origin};
 use crate::diagnosis::doctor::fixes::known_message;
@@ -51,19 +52,18 @@ struct Group<'a> {
 
 /// Adds a finding for each recent message, unless a rule has already reported the same event.
 pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
-    let mut groups: Vec<Group<'_>> = Vec::new();
+    let mut groups = losses_at_startup(snapshot);
     let mut unknown = Vec::new();
     for broker in snapshot.running() {
         add_states(snapshot, broker, findings);
 
         for problem in trusted::logged_problems(&broker.untrusted_logs.current) {
-            let is_recent = is_recent(&problem.stamp, snapshot.now);
-            let origins = origins(snapshot, broker, &problem);
-            match catalog::find_at_start(&origins, &problem.text) {
+            if !is_recent(&problem.stamp, snapshot.now) {
+                continue;
+            }
+            match catalog::find_at_start(&origins(&problem), &problem.text) {
                 Some(found) => add_to_group(&mut groups, found, Occurrence { broker, problem }),
-                None if is_recent && problem.is_about_client => {
-                    unknown.push(Occurrence { broker, problem });
-                }
+                None if problem.is_about_client => unknown.push(Occurrence { broker, problem }),
                 None => {}
             }
         }
@@ -95,6 +95,20 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
     add_unknown_refusals(snapshot, unknown, findings);
 }
 
+fn losses_at_startup(snapshot: &Snapshot) -> Vec<Group<'_>> {
+    let started_recently = snapshot.running().filter(|broker| broker.running_for(snapshot) < DAY);
+    let reports = started_recently
+        .flat_map(|broker| discarded::reports(broker.name(), &broker.untrusted_logs.current));
+
+    let mut groups = Vec::new();
+    for loss in discarded::losses(reports.collect(), snapshot.brokers.len()) {
+        let Discarded { pod, found, problem } = loss;
+        let Some(broker) = snapshot.running().find(|it| it.name() == pod) else { continue };
+        add_to_group(&mut groups, found, Occurrence { broker, problem });
+    }
+    groups
+}
+
 fn add_to_group<'a>(groups: &mut Vec<Group<'a>>, found: Match, occurrence: Occurrence<'a>) {
     match groups.iter_mut().find(|group| std::ptr::eq(group.found.message, found.message)) {
         Some(group) => {
@@ -106,16 +120,10 @@ fn add_to_group<'a>(groups: &mut Vec<Group<'a>>, found: Match, occurrence: Occur
 }
 
 /// The kinds of message that this problem may be.
-fn origins(snapshot: &Snapshot, broker: &BrokerSnapshot, problem: &LoggedProblem) -> Vec<Origin> {
+fn origins(problem: &LoggedProblem) -> Vec<Origin> {
     let mut origins = Vec::new();
-    if !problem.is_refusal && broker.running_for(snapshot) < DAY {
-        origins.push(Origin::Loss);
-        origins.extend((snapshot.brokers.len() == 1).then_some(Origin::LossOfCopy));
-    }
-    if is_recent(&problem.stamp, snapshot.now) {
-        origins.extend((problem.is_refusal || problem.is_about_client).then_some(Origin::Client));
-        origins.extend((!problem.is_refusal).then_some(Origin::Broker));
-    }
+    origins.extend((problem.is_refusal || problem.is_about_client).then_some(Origin::Client));
+    origins.extend((!problem.is_refusal).then_some(Origin::Broker));
     origins
 }
 

@@ -1,6 +1,7 @@
 //! Counts messages, and waits until every queue has a leader. The broker's list of queues is not
 //! enough for that: it shows the last known leader, even if the queue has none now.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -8,14 +9,19 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::chart::ResourceNames;
+use crate::diagnosis::catalog::discarded;
+use crate::diagnosis::doctor::snapshot::client_log::is_recent;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
-use crate::engine::{Task, wait};
+use crate::engine::{Plan, Task, wait};
 use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{self, Queue, QueueOverview};
+use crate::system::timestamp::Timestamp;
 use crate::text::numbers::format_number;
 use crate::text::plurals::{count, named};
 use crate::text::{Text, mqctl};
@@ -90,6 +96,7 @@ impl Task for WaitForQueueLeaders {
             return Err(leaderless_error(pod, &overview).into());
         }
 
+        let discarded = discarded_at_startup(run)?;
         let counts = run.report.output::<CountCheck>();
         let state = if down.is_empty() {
             "each with a leader".to_owned()
@@ -108,9 +115,26 @@ impl Task for WaitForQueueLeaders {
 
         counts.is_loss_confirmed = run.plan.impact().is_destructive();
         counts.down = down;
+        counts.discarded = discarded;
         counts.after = Some(overview);
         Ok(())
     }
+}
+
+/// Describes the data that the brokers have just discarded. After a full outage there is no earlier
+/// count to compare with, so only their logs can show such a loss.
+fn discarded_at_startup(run: &Execution<'_>) -> Result<BTreeSet<String>> {
+    let Plan { target, names, .. } = run.plan;
+    let reply = run.run(&kubectl::logs(target, Some(LOG_LINES)))?;
+    let reports = names.pods.iter().flat_map(|pod| {
+        discarded::reports(pod, &kubectl::container_lines(&reply.stdout, pod, &target.container))
+    });
+    let mut losses = discarded::losses(reports.collect(), names.pods.len());
+
+    // A broker that kept running may still have an old report in its log. Mnesia's have no time.
+    let now = Timestamp(run.context.now().as_second());
+    losses.retain(|loss| loss.problem.stamp.is_empty() || is_recent(&loss.problem.stamp, now));
+    Ok(losses.iter().map(|loss| loss.found.cause()).collect())
 }
 
 fn leaderless_error(pod: &str, overview: &QueueOverview) -> Failure {
@@ -134,6 +158,8 @@ pub(crate) struct CountCheck {
     pub(crate) is_loss_confirmed: bool,
     /// The queues that need a broker that couldn't start.
     down: Vec<String>,
+    /// What the brokers discarded at startup, according to their logs.
+    discarded: BTreeSet<String>,
 }
 
 impl CountCheck {
@@ -186,6 +212,10 @@ impl TaskOutput for CountCheck {
     }
 
     fn hint(&self, profile: &str) -> Option<Text> {
+        if !self.discarded.is_empty() {
+            return Some(mqctl!["doctor", profile].comment("shows what RabbitMQ discarded"));
+        }
+
         let show_evidence = mqctl!["recover", profile, "--evidence-only", "-o", "json"];
         self.has_losses().then(|| show_evidence.comment("shows the evidence from each broker"))
     }
@@ -193,7 +223,7 @@ impl TaskOutput for CountCheck {
     /// Warns about missing queues and messages. A lower count doesn't necessarily mean a loss,
     /// because clients may have consumed messages during the recovery.
     fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let mut warnings: Vec<String> = self.discarded.iter().cloned().collect();
         if !self.down.is_empty() {
             let queues = count(self.down.len(), "queue");
             warnings.push(format!(
