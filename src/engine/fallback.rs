@@ -45,16 +45,23 @@ pub(super) fn reversible_loss(run: &Execution<'_>) -> Option<Failure> {
 
 /// A second data check has to follow, and decides whether anything was really lost.
 pub(super) fn after_loss(execution: &mut Execution<'_>, loss: Failure) -> ExecutionReport {
-    let error = run(execution, Failure { kind: ErrorKind::BrokerFailed, ..loss }.into());
+    let error = run(execution, None, Failure { kind: ErrorKind::BrokerFailed, ..loss }.into());
     execution.report.failed = Some(("Check the data".to_owned(), error));
     std::mem::take(&mut execution.report)
 }
 
-/// Runs the plan's fallback if `error` calls for it, and adds the outcome to the error.
-pub(super) fn run(run: &mut Execution<'_>, mut error: Error) -> Error {
+/// Runs the plan's fallback if `error` calls for it, and adds the outcome to the error. `step` is
+/// the one that failed, if any did.
+pub(super) fn run(run: &mut Execution<'_>, step: Option<&Step>, mut error: Error) -> Error {
     let Some(failure) = error.downcast_mut::<Failure>() else { return error };
 
+    // A forbidden read says nothing about the brokers. Going back would stop them, and then fail on
+    // the same read.
+    let is_forbidden_read = failure.kind == ErrorKind::PermissionDenied
+        && step.is_some_and(|step| step.impact == Impact::ReadOnly);
+
     if let Some(fallback) = &run.plan.fallback
+        && !is_forbidden_read
         && fallback.covers(run, failure)
     {
         let outcome = roll_back(run, fallback.as_ref(), failure);

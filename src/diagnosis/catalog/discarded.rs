@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{Match, Origin, find_at_start};
-use crate::diagnosis::outage::evidence::last_run;
+use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::log::trusted::{self, LoggedProblem};
 
 /// Copies that were discarded more than this many seconds apart are separate events, because a
@@ -52,6 +52,6 @@ fn is_same_event(one: &Discarded<'_>, other: &Discarded<'_>) -> bool {
         return false;
     }
 
-    let times = last_run::time(&one.problem.stamp).zip(last_run::time(&other.problem.stamp));
+    let times = stamp::time(&one.problem.stamp).zip(stamp::time(&other.problem.stamp));
     times.is_none_or(|(one, other)| (one.0 - other.0).abs() <= SAME_EVENT)
 }

@@ -2,6 +2,19 @@
 //! All lines in an event share a stamp. A regular expression would be too slow for long logs.
 
 use std::ops::Range;
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use crate::system::pattern::pattern;
+use crate::system::timestamp::Timestamp;
+
+static TIME: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(concat!(
+        r"(?<time>[0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}(:[0-9]{2}){2}\.[0-9]+)",
+        r"((?<offset>[+-][0-9]{2}:[0-9]{2})| \[)"
+    ))
+});
 
 /// The byte ranges of a stamp's parts. The stamp ends with the Erlang pid.
 #[derive(Debug, PartialEq, Eq)]
@@ -25,6 +38,15 @@ impl Stamp {
         }
         Some(Self { level, process: opening..closing + 1 })
     }
+}
+
+/// Returns the first time in a line, or `None` if the log uses a custom time format.
+pub(crate) fn time(line: &str) -> Option<Timestamp> {
+    let captures = TIME.captures(line)?;
+
+    // RabbitMQ 3.8 logs no offset. Containers use UTC unless they're told otherwise.
+    let offset = captures.name("offset").map_or("+00:00", |offset| offset.as_str());
+    Timestamp::read(&format!("{}{offset}", &captures["time"]))
 }
 
 /// The index of the first nonmatching byte at or after `start`.

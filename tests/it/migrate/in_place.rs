@@ -298,6 +298,17 @@ fn a_failed_data_check_goes_back() {
 }
 
 #[test]
+fn a_forbidden_read_leaves_the_new_brokers_running() {
+    let world = on_bitnami();
+    let refusal = "Error from server (Forbidden): User \"ci\" cannot list resource \"pods\"";
+    world.respond_after(HELM_UPGRADE, "kubectl * get pods *", 1, "", refusal);
+
+    let run = world.run(&SWITCH).assert_exit(77);
+    assert_eq!(deployed_chart(&world), Chart::Builtin, "{run}");
+    assert_eq!(read_object(&world, SET)["spec"]["replicas"], 3);
+}
+
+#[test]
 fn going_back_keeps_what_has_changed_in_the_secret() {
     const RECORD: &str = "secret.sh.helm.release.v1.prodmq.v1";
     let world = hiding_messages();

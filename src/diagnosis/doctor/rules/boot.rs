@@ -9,11 +9,12 @@ use crate::diagnosis::catalog::Name;
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, boot_failure, names};
 use crate::diagnosis::finding::{Finding, Fix, Risk, duration, pods_do};
 use crate::diagnosis::forecast::lint::needs_booted_broker;
+use crate::diagnosis::outage::evidence::Conclusion;
 use crate::diagnosis::outage::evidence::broker_reading::MetadataStore;
-use crate::diagnosis::outage::evidence::{Conclusion, last_run};
 use crate::diagnosis::outage::strategy::{Discard, Strategy, evaluate, recommended};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
+use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::text::mqctl;
 
@@ -159,7 +160,7 @@ fn last_step(broker: &BrokerSnapshot) -> Option<&str> {
 
 /// Seconds since the last boot step, or `None` if its log line has no timestamp.
 fn silent_for(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<i64> {
-    Some(snapshot.now.0 - last_run::time(last_step(broker)?)?.0)
+    Some(snapshot.now.0 - stamp::time(last_step(broker)?)?.0)
 }
 
 /// Returns a finding if brokers are waiting for their peers and won't recover on their own.

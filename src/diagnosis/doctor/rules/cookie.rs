@@ -8,9 +8,9 @@ use crate::diagnosis::catalog::Name;
 use crate::diagnosis::doctor::fixes::{self, COOKIE_FILE, Change};
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, CookieSource, Snapshot, boot_failure};
 use crate::diagnosis::finding::{Finding, Fix};
-use crate::diagnosis::outage::evidence::last_run;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
+use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::pod_of;
 use crate::system::secret::Fingerprint;
 use crate::system::timestamp::Timestamp;
@@ -111,7 +111,7 @@ fn broker_with_wrong_cookie<'a>(
     // Ignore lines from before the last start, because the pod may have picked up a different
     // cookie since.
     let started = wrong.pod.started.as_deref().and_then(Timestamp::read);
-    (last_run::time(line) >= started).then_some(wrong)
+    (stamp::time(line) >= started).then_some(wrong)
 }
 
 /// Symptom: a broker exits immediately with `must be accessible by owner only` or `eacces`.

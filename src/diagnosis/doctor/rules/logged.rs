@@ -16,11 +16,11 @@ use crate::diagnosis::doctor::snapshot::client_log::{RECENT, is_recent};
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::finding::{ClientEffect, Fix};
 use crate::diagnosis::finding::{Finding, Severity, duration};
-use crate::diagnosis::outage::evidence::last_run;
 use crate::error::code::ErrorCode;
 use crate::live::applications::Applications;
 use crate::rabbitmq::log::digest::{covers, readable};
 use crate::rabbitmq::log::events;
+use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::log::trusted::{self, LoggedProblem};
 use crate::rabbitmq::traffic::ClientId;
 use crate::system::pattern::pattern;
@@ -221,7 +221,7 @@ fn failing_applications(
         }
 
         let application = addresses.pod(address).map(|_| addresses.application(address));
-        times.entry(application).or_default().extend(last_run::time(&problem.stamp));
+        times.entry(application).or_default().extend(stamp::time(&problem.stamp));
     }
 
     // A connection pool fails several times in one second, so that only counts once.

@@ -12,11 +12,11 @@ use crate::diagnosis::doctor::fixes::{self, Change};
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::health::TYPICAL_START_TIME;
-use crate::diagnosis::outage::evidence::last_run;
 use crate::diagnosis::symptoms::probe_failure::ProbeKind;
 use crate::diagnosis::symptoms::probe_failure::reason;
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
+use crate::rabbitmq::log::stamp;
 use crate::text::plurals::count;
 
 /// How long a kill is reported after the broker comes back, in seconds.
@@ -118,7 +118,7 @@ fn fails_after_boot(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 
     let completed =
         broker.logs.current.lines().rfind(|line| line.contains("Server startup complete"));
-    completed.and_then(last_run::time).is_some_and(|booted| {
+    completed.and_then(stamp::time).is_some_and(|booted| {
         let since = booted.plus(MARGIN).to_string();
         ProbeKind::Readiness.last_output(&snapshot.cluster.events, broker.name(), &since).is_some()
     })

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::diagnosis::catalog::Name;
-use crate::diagnosis::outage::evidence::last_run;
+use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::log::trusted;
 use crate::rabbitmq::traffic::ClientId;
 use crate::system::timestamp::Timestamp;
@@ -12,7 +12,7 @@ use crate::system::timestamp::Timestamp;
 pub(crate) const RECENT: i64 = 600;
 
 pub(crate) fn is_recent(stamp: &str, now: Timestamp) -> bool {
-    last_run::time(stamp).is_some_and(|time| now.0 - time.0 < RECENT)
+    stamp::time(stamp).is_some_and(|time| now.0 - time.0 < RECENT)
 }
 
 /// One entry for each recent login with the wrong username or password.

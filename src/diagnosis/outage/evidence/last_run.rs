@@ -10,17 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use super::broker_reading::PeerEvent;
 use crate::rabbitmq::log::events::START;
+use crate::rabbitmq::log::stamp::time;
 use crate::rabbitmq::log::trusted::strip_colors;
 use crate::rabbitmq::pod_of;
 use crate::system::pattern::pattern;
 use crate::system::timestamp::Timestamp;
-
-static TIME: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(concat!(
-        r"(?<time>[0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}(:[0-9]{2}){2}\.[0-9]+)",
-        r"((?<offset>[+-][0-9]{2}:[0-9]{2})| \[)"
-    ))
-});
 
 static PEER: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r"^[^<]*<[0-9.]+> rabbit on node '(?<node>[^']+)' (?<what>down|up)\s*$")
@@ -59,14 +53,6 @@ impl LastRun {
             peer_events: run.iter().filter_map(|line| peer_event(line)).collect(),
         })
     }
-}
-
-pub(crate) fn time(line: &str) -> Option<Timestamp> {
-    let captures = TIME.captures(line)?;
-
-    // RabbitMQ 3.8 logs no offset. Containers use UTC unless they're told otherwise.
-    let offset = captures.name("offset").map_or("+00:00", |offset| offset.as_str());
-    Timestamp::read(&format!("{}{offset}", &captures["time"]))
 }
 
 fn peer_event(line: &str) -> Option<PeerEvent> {

@@ -2,9 +2,9 @@
 
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::{ClientEffect, Finding};
-use crate::diagnosis::outage::evidence::last_run;
 use crate::kube::objects::{self, Service, ServicePort};
 use crate::live::client_path::RunningPod;
+use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::setup::Listeners;
 use crate::system::timestamp::Timestamp;
 use crate::text::printable::one_line;
@@ -114,7 +114,7 @@ pub(crate) fn is_logged_since(
     since: Option<Timestamp>,
 ) -> bool {
     let mut lines = snapshot.running().flat_map(|broker| broker.untrusted_logs.current.lines());
-    lines.any(|line| pod.has_address_in(line) && last_run::time(line) >= since)
+    lines.any(|line| pod.has_address_in(line) && stamp::time(line) >= since)
 }
 
 /// Whether anything but a plugin or a probe is connected.
