@@ -7,6 +7,8 @@ use super::{Match, Origin, find_at_start};
 use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::log::trusted::{self, LoggedProblem};
 
+/// How long data lost during a boot is reported, in seconds.
+pub(crate) const REPORTED_FOR: i64 = 86400;
 /// Copies that were discarded more than this many seconds apart are separate events, because a
 /// broker soon gets a new copy from its peers.
 const SAME_EVENT: i64 = 30;

@@ -295,11 +295,7 @@ impl ClusterState {
 
     /// The target minus the [`Self::lost_pods`], since kubectl would hang fetching their logs.
     pub(crate) fn reachable(&self, target: &Target) -> Target {
-        let mut target = target.clone();
-        for pod in self.lost_pods() {
-            target.broker_selector += &format!(",statefulset.kubernetes.io/pod-name!={pod}");
-        }
-        target
+        target.without_pods(self.lost_pods())
     }
 
     /// The names of the pods whose broker container has restarted more than once.

@@ -216,6 +216,10 @@ fn a_lossless_start_finishes_without_the_absent_broker() {
     let run = world.run(&[&RECOVER_AUTO[..], &["-o", "json"]].concat()).assert_exit(3);
     assert!(run.json()["absent"]["prodmq-0"].is_string(), "{run}");
     nothing_is_left(&world);
+
+    // kubectl would hang on the absent broker's log.
+    let last_read = run.calls.iter().rfind(|call| call.verb() == "logs").unwrap();
+    assert!(last_read.to_string().contains("pod-name!=prodmq-0"), "{last_read}");
 }
 
 #[test]

@@ -28,8 +28,6 @@ use crate::system::timestamp::Timestamp;
 use crate::text::mqctl;
 use crate::text::plurals::count;
 
-/// How long data lost during a boot is reported, in seconds.
-const DAY: i64 = 86400;
 /// How often a client has to cause a message that can be harmless before it counts as failing.
 const REPEATED: usize = 3;
 /// The same, for a client that retries so quickly that the log only covers a second or two.
@@ -96,7 +94,8 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
 }
 
 fn losses_at_startup(snapshot: &Snapshot) -> Vec<Group<'_>> {
-    let started_recently = snapshot.running().filter(|broker| broker.running_for(snapshot) < DAY);
+    let started_recently =
+        snapshot.running().filter(|broker| broker.running_for(snapshot) < discarded::REPORTED_FOR);
     let reports = started_recently
         .flat_map(|broker| discarded::reports(broker.name(), &broker.untrusted_logs.current));
 

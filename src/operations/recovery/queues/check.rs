@@ -10,7 +10,6 @@ use serde::Serialize;
 
 use crate::chart::ResourceNames;
 use crate::diagnosis::catalog::discarded;
-use crate::diagnosis::doctor::snapshot::client_log::is_recent;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::engine::{Plan, Task, wait};
@@ -18,10 +17,10 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{self, Queue, QueueOverview};
-use crate::system::timestamp::Timestamp;
 use crate::text::numbers::format_number;
 use crate::text::plurals::{count, named};
 use crate::text::{Text, mqctl};
@@ -121,19 +120,24 @@ impl Task for WaitForQueueLeaders {
     }
 }
 
-/// Describes the data that the brokers have just discarded. After a full outage there is no earlier
+/// Describes the data that the brokers discarded at startup. After a full outage there is no earlier
 /// count to compare with, so only their logs can show such a loss.
 fn discarded_at_startup(run: &Execution<'_>) -> Result<BTreeSet<String>> {
     let Plan { target, names, .. } = run.plan;
-    let reply = run.run(&kubectl::logs(target, Some(LOG_LINES)))?;
+
+    // kubectl would hang on a pod whose node is gone.
+    let absent = names.pods.iter().filter(|pod| run.report.absent.contains(pod));
+    let present = target.without_pods(absent.map(String::as_str));
+    let reply = run.run(&kubectl::logs(&present, Some(LOG_LINES)))?;
+
     let reports = names.pods.iter().flat_map(|pod| {
         discarded::reports(pod, &kubectl::container_lines(&reply.stdout, pod, &target.container))
     });
     let mut losses = discarded::losses(reports.collect(), names.pods.len());
 
     // A broker that kept running may still have an old report in its log. Mnesia's have no time.
-    let now = Timestamp(run.context.now().as_second());
-    losses.retain(|loss| loss.problem.stamp.is_empty() || is_recent(&loss.problem.stamp, now));
+    let earliest = run.context.now().as_second() - discarded::REPORTED_FOR;
+    losses.retain(|loss| stamp::time(&loss.problem.stamp).is_none_or(|time| time.0 > earliest));
     Ok(losses.iter().map(|loss| loss.found.cause()).collect())
 }
 
