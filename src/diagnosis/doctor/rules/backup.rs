@@ -79,8 +79,15 @@ pub(super) fn offer_restore(snapshot: &Snapshot, findings: &mut Vec<(Layer, Find
     {
         // After a partial loss, a restore may well cost more than it brings back.
         let title = format!("a backup contains data that was lost when {}", loss.cause);
+        let is_total = loss.cause == LossCause::AllVolumes;
+
+        // A reset leaves the files of quorum queues behind. Their own finding would come first, and
+        // advise giving up messages that the backup has.
+        let leftovers =
+            findings.extract_if(.., |(_, it)| is_total && it.code == ErrorCode::QqOrphaned);
         let finding = Finding::info(ErrorCode::DataLost, title)
-            .warning_if(loss.cause == LossCause::AllVolumes);
+            .warning_if(is_total)
+            .evidence_lines(leftovers.map(|(_, it)| it.title));
         findings.push((Layer::Broker, with_restore(finding, snapshot, &loss.backup)));
     }
 }
