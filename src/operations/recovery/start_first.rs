@@ -137,9 +137,6 @@ impl Recovery<'_> {
             && let Some(broker) = containers.iter_mut().find(|container| container["name"] == name)
         {
             broker["command"] = Value::Array(command_with_script(&script, broker));
-            if let Value::Object(fields) = broker {
-                fields.remove("args");
-            }
         }
         Ok(set)
     }
@@ -188,12 +185,12 @@ impl Recovery<'_> {
 }
 
 /// Returns a container command that runs the script first. The arguments after the script are the
-/// shell's `$0` and the chart's own command.
+/// shell's `$0` and the chart's own command. Kubernetes appends the container's `args`, which have to
+/// stay where they are: an apply can't remove a field that another manager owns.
 fn command_with_script(script: &str, broker: &Value) -> Vec<Value> {
     let command = broker["command"].as_array().cloned().unwrap_or_default();
-    let args = broker["args"].as_array().cloned().unwrap_or_default();
 
     let start = if command.is_empty() { ENTRY_POINT } else { "exec \"$@\"" };
     let shell = vec![json!("sh"), json!("-c"), json!(format!("{script}{start}")), json!("sh")];
-    [shell, command, args].concat()
+    [shell, command].concat()
 }

@@ -90,12 +90,16 @@ fn started(words: &Value, programs: &[&str]) -> (String, bool) {
     let set: Value =
         serde_json::from_str(&script(&forced("statefulset", words), "mqctl-forced")).unwrap();
     let broker = &set["spec"]["template"]["spec"]["containers"][0];
-    assert_eq!(broker["args"], Value::Null);
+
+    // The arguments would survive an apply without them if the operator owned them.
+    assert_eq!(broker["args"], words["args"]);
+    let lists = ["command", "args"].into_iter().filter_map(|field| broker[field].as_array());
+
     let here = |word: &Value| {
         let word = word.as_str().unwrap().replace("/tmp/mqctl-forced", &format!("{at}/forced"));
         word.replace(BASE, &at).replace("/opt/bitnami/", &format!("{at}/bitnami/"))
     };
-    let command: Vec<String> = broker["command"].as_array().unwrap().iter().map(here).collect();
+    let command: Vec<String> = lists.flatten().map(here).collect();
     let mut container = Command::new(&command[0]);
     container.args(&command[1..]).env_clear().env("PATH", format!("{at}/bin:/usr/bin:/bin"));
     let ran = container.output().unwrap();
