@@ -152,6 +152,7 @@ pub(crate) enum Name {
     KilledByProbe,
     NoLeader,
     NoTables,
+    OtherDatabase,
     ProbeRefused,
     UnresolvedHost,
     UpgradeLock,

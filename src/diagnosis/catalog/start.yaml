@@ -32,6 +32,7 @@
     - the claim was recreated without its `mqctl/node-names` annotation
   code: OTHER-DATA
   origin: start
+  name: other-database
   patterns:
     - 'refusing to start empty, because the volume has another database in (?<directory>/[\w@./-]+)'
   fix: delete the release, which keeps its volumes, and install it with the chart and names that wrote the data

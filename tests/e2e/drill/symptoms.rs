@@ -19,7 +19,8 @@ const DECISIVE_LINES: [(&str, &str); 11] = [
         "DAMAGED-DATA",
         r"wal_checksum|unknown_wal_file_format|\.dets|\.segment|\.rdq|schema\.DAT|erl_parse|feature_flags_list|corrupt_cluster_status|rabbit_queue_index",
     ),
-    ("DNS", "nxdomain|epmd error"),
+    // With the wrong cluster domain, the start gate names the data that has the right one.
+    ("DNS", r"nxdomain|epmd error|another database in \S+\.svc\."),
     // Khepri waits in silence, so until it gives up, all there is to see is where the log ends.
     ("KHEPRI-LEADER", "coordination|leader|metadata store"),
     ("INCONSISTENT", "disagrees"),

@@ -484,6 +484,28 @@ fn prints_the_domain_of_the_cluster_if_the_names_have_another() {
 }
 
 #[test]
+fn blames_a_wrong_domain_if_it_hides_the_data_from_the_start_gate() {
+    for (domain, expected) in
+        [("corp.test", ErrorCode::Dns), ("cluster.local", ErrorCode::OtherData)]
+    {
+        let mut scenario = recorded_scenario("healthy-mnesia");
+        waits(&mut scenario, 2, "CrashLoopBackOff", "");
+        scenario.logs[2] = "start-gate: refusing to start empty, because the volume has another \
+            database in /data/rabbit@rmq-2.old.rabbitmq.svc.cluster.local"
+            .into();
+
+        let pod = scenario.pod(2);
+        let name = format!("rabbit@$(POD).peers.rabbitmq.svc.{domain}");
+        pod["spec"]["containers"][0]["env"] = json!([{"name": "RABBITMQ_NODENAME", "value": name}]);
+        let gate = json!({"exitCode": 0, "message": "search svc.cluster.local cluster.local"});
+        pod["status"]["initContainerStatuses"] =
+            json!([{"name": "start-gate", "state": {"terminated": gate}}]);
+
+        assert_eq!(scenario.codes(), [expected], "{}", scenario.page());
+    }
+}
+
+#[test]
 fn accepts_a_log_of_a_crashed_broker_without_a_last_line_break() {
     let mut scenario = recorded_scenario("healthy-mnesia");
     waits(&mut scenario, 2, "CrashLoopBackOff", "");

@@ -62,16 +62,16 @@ pub(super) fn explains_node_names(snapshot: &Snapshot) -> bool {
         || variables::unexpanded(snapshot).is_some()
 }
 
-/// Symptom: every start fails immediately with `epmd error for host …: nxdomain`.
+/// Symptom: every start fails immediately with `epmd error for host …: nxdomain`, or the start gate
+/// finds the broker's data under another name.
 /// Cause: the DNS domain in the brokers' names isn't the cluster's.
 /// Source: Kubernetes documentation, DNS for Services and Pods; seen with RabbitMQ 4.3.6.
 pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
     // A wrong guess would rename brokers that have data, so the domain has to be known.
     let actual = cluster_domain(snapshot)?;
     let (event, assumed) = snapshot.brokers.iter().find_map(|broker| {
-        let event = boot_failure::stopped_broker_event(broker, Name::UnresolvedHost)?;
-        let host = Name::UnresolvedHost.pattern().captures(&event)?.name("host")?.as_str();
-        let assumed = host.split_once(".svc.")?.1.to_owned();
+        let (event, name) = rejected_name(broker)?;
+        let assumed = name.split_once(".svc.")?.1.to_owned();
         (assumed != actual).then_some((event, assumed))
     })?;
 
@@ -90,6 +90,19 @@ pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
         .fix(fixes::apply(snapshot, &[Change::field(Place::ClusterDomain, &[], actual)]))
         .with_risk(risk);
     Some(finding)
+}
+
+/// Returns the log event that blames a broker's name for a failed start, and that name.
+fn rejected_name(broker: &BrokerSnapshot) -> Option<(String, String)> {
+    if let Some(event) = boot_failure::stopped_broker_event(broker, Name::UnresolvedHost) {
+        let captures = Name::UnresolvedHost.pattern().captures(&event)?;
+        let host = captures.name("host")?.as_str().to_owned();
+        return Some((event, host));
+    }
+
+    // If the volume has data, the gate stops the broker before it can try to resolve its name.
+    let event = boot_failure::stopped_broker_event(broker, Name::OtherDatabase)?;
+    Some((event, broker.container.variable("RABBITMQ_NODENAME")?.to_owned()))
 }
 
 /// Infers the cluster domain from a pod's search domains. A crash-looping container can rarely be
