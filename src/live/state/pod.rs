@@ -201,6 +201,11 @@ impl BrokerPod {
         self.state == PodState::Ready && self.object.status.condition("Ready", "False").is_none()
     }
 
+    /// When the pod last became ready, or `None` if it isn't ready.
+    pub(crate) fn ready_since(&self) -> Option<Timestamp> {
+        self.object.status.ready_since()
+    }
+
     /// Without a readiness probe, a crash-looping pod counts as ready during every attempt.
     pub(crate) fn may_be_failing(&self, now: Timestamp) -> bool {
         let is_ready_at_once = self.boot.is_some_and(|seconds| seconds <= 5);
@@ -414,16 +419,16 @@ impl PodStatus {
         })
     }
 
+    fn ready_since(&self) -> Option<Timestamp> {
+        Timestamp::read(self.condition("Ready", "True")?.last_transition_time.as_deref()?)
+    }
+
     /// The `Ready` transition time also moves when a pod becomes ready again later, so anything
     /// over an hour doesn't count as a boot.
     fn boot_seconds(&self, started: &str) -> Option<u32> {
         const LONGEST: u32 = 3600;
 
-        let ready = self.condition("Ready", "True")?.last_transition_time.as_deref()?;
-        let ready: jiff::Timestamp = ready.parse().ok()?;
-        let started: jiff::Timestamp = started.parse().ok()?;
-
-        let seconds = u32::try_from(ready.as_second() - started.as_second()).ok()?;
+        let seconds = u32::try_from(self.ready_since()?.0 - Timestamp::read(started)?.0).ok()?;
         (seconds <= LONGEST).then_some(seconds)
     }
 

@@ -127,6 +127,19 @@ fn unknown_refusals_count_together_even_if_their_names_differ() {
 }
 
 #[test]
+fn unknown_refusals_end_with_the_outage_that_caused_them() {
+    for (ready_for, is_failing) in [(20, true), (1, false)] {
+        let mut scenario = refusing("a plugin is unavailable", &[12, 7, 2]);
+        let time = at(&scenario, -ready_for);
+        scenario.pod(1)["status"]["conditions"] =
+            json!([{"type": "Ready", "status": "True", "lastTransitionTime": time}]);
+
+        let page = scenario.page();
+        assert_eq!(page.contains("keep turning clients away"), is_failing, "{page}");
+    }
+}
+
+#[test]
 fn a_typo_or_a_refusal_that_has_stopped_is_not_a_failure() {
     for (ages, is_failing) in [
         (&[2][..], false),

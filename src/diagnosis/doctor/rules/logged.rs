@@ -293,6 +293,10 @@ fn add_unknown_refusals(
     /// Each guess searches the whole catalog.
     const MAX_KINDS: usize = 3;
 
+    // An outage causes all sorts of refusals, which end with it.
+    let outage_end = snapshot.brokers.iter().filter_map(|it| it.pod.ready_since()).max();
+    occurrences.retain(|it| stamp::time(&it.problem.stamp) >= outage_end);
+
     let kind = |it: &Occurrence<'_>| QUOTED.replace_all(&it.problem.text, "").into_owned();
     for _ in 0..MAX_KINDS {
         let Some(latest) = occurrences.last().map(kind) else { return };
