@@ -34,16 +34,19 @@ fn found_where(files: &[&str], happens: impl FnOnce(&Path)) -> (String, String) 
 }
 
 /// Runs the script as a normal user, because root can read all files.
-fn read(volume: &Path) -> (String, String) {
+fn run(volume: &Path, vm: &str) -> String {
     let at = volume.display();
-    let script =
-        format!("pod=q-0\nplace={at}/nodes\nvolume={at}\npods=\nvm=no\nquestion=\n{PROBE}");
+    let script = format!("pod=q-0\nplace={at}/nodes\nvolume={at}\npods=\nvm={vm}\n{PROBE}");
     let mut sh = Command::new("sh");
     sh.args(["-c", &script]).env_clear().env("PATH", "/usr/bin:/bin").current_dir("/");
     if volume.metadata().unwrap().uid() == 0 {
         sh.uid(65534).gid(65534);
     }
-    let said = String::from_utf8(sh.output().unwrap().stdout).unwrap();
+    String::from_utf8(sh.output().unwrap().stdout).unwrap()
+}
+
+fn read(volume: &Path) -> (String, String) {
+    let said = run(volume, "no");
     let line = |from: &str| said.split_once(from).unwrap().1.lines().next().unwrap().to_owned();
     let node = line(" node=").split(' ').next().unwrap().to_owned();
     (node, line("@@ elsewhere\n"))
@@ -158,4 +161,15 @@ fn ignores_a_cookie_that_an_earlier_chart_left_on_the_volume() {
     };
     assert!(finds_cookie(""));
     assert!(!finds_cookie("/mqctl/home"));
+}
+
+#[test]
+fn only_the_brokers_own_container_has_to_be_able_to_write() {
+    let volume = tempfile::tempdir().unwrap();
+    fs::set_permissions(volume.path(), Permissions::from_mode(0o555)).unwrap();
+
+    for (vm, is_reported) in [("waits", true), ("no", false)] {
+        let said = run(volume.path(), vm);
+        assert_eq!(said.contains("and the container runs as"), is_reported, "{said}");
+    }
 }

@@ -7,7 +7,6 @@ use crate::diagnosis::doctor::fixes::{self, Change};
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, boot_failure};
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
-use crate::live::state::PodState;
 use crate::text::printable::one_line;
 use crate::ui::output;
 
@@ -39,8 +38,7 @@ pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
 /// Cause: the volume belongs to another user, as a new hostPath or NFS volume does.
 /// Source: seen with Bitnami's chart 16.0.16 on a hostPath volume.
 pub(super) fn unwritable(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    // At the start gate, the probe runs in an init container, which may only read the volume.
-    if broker.runs() || broker.pod.state == PodState::HeldBack {
+    if broker.runs() {
         return None;
     }
     let ownership = broker.probe.unwritable.as_ref()?;

@@ -39,6 +39,16 @@ sizes() {
   done
 }
 
+unwritable() {
+  section unwritable
+  for entry in "$dir" "$base" "$volume"; do
+    [ "$entry" != / ] || continue
+    [ -d "$entry" ] || continue
+    [ -w "$entry" ] || echo "$entry has $(stat -L -c 'owner %u:%g and mode %a' "$entry"), and the container runs as $(id -u):$(id -g)"
+    break
+  done
+}
+
 files() {
   # Even without the broker's directory, a volume isn't blank if it holds other data or is unreadable. Attempt a real read, because in some
   # shells `[ -r ]` always succeeds for root, even without capabilities.
@@ -98,13 +108,8 @@ files() {
     if [ -e "$file" ]; then stat -c '%a' "$file" && break; fi
   done
 
-  section unwritable
-  for entry in "$dir" "$base" "$volume"; do
-    [ "$entry" != / ] || continue
-    [ -d "$entry" ] || continue
-    [ -w "$entry" ] || echo "$entry has $(stat -L -c 'owner %u:%g and mode %a' "$entry"), and the container runs as $(id -u):$(id -g)"
-    break
-  done
+  # Only the broker's own container is meant to write. The start gate and helper pods mount the volume read-only.
+  if [ "$vm" != no ]; then unwritable; fi
 
   section resolver
   grep '^search ' /etc/resolv.conf 2>/dev/null
