@@ -61,20 +61,25 @@ fn add_to_history(world: &World, command: &str, outcome: &str) {
     world.record("history", &history.into());
 }
 
-/// The finding whose fix is a restore.
-fn offer_of_doctor(world: &World) -> Option<Value> {
+/// Runs `doctor` on brokers that add these JSON fields to their status.
+fn findings_of_doctor(world: &World, fields: &str) -> Vec<Value> {
     let world = with_doctor_probes(world.copy());
     for pod in PODS {
         let answer = fs::read(world.path(&format!("cluster/answer.{pod}"))).unwrap();
         let id = &serde_json::from_slice::<Value>(&answer).unwrap()["dataId"];
-        let with_id = format!("\"login\":true,\"dataId\":{id}");
+        let with_id = format!("{fields}\"login\":true,\"dataId\":{id}");
         let text = doctor_probe(pod, true).replace("\"login\":true", &with_id);
         world.write(&format!("cluster/probe.{pod}"), &text);
     }
 
     let report = world.run(&["doctor", "prodmq", "-o", "json"]).json();
-    let mut findings = report["findings"].as_array().unwrap().iter();
-    findings.find(|finding| finding["fix"].as_str().unwrap().contains("backup restore")).cloned()
+    report["findings"].as_array().unwrap().clone()
+}
+
+/// The finding whose fix is a restore.
+fn offer_of_doctor(world: &World) -> Option<Value> {
+    let mut findings = findings_of_doctor(world, "").into_iter();
+    findings.find(|finding| finding["fix"].as_str().unwrap().contains("backup restore"))
 }
 
 #[track_caller]
@@ -107,6 +112,22 @@ fn keeps_and_recommends_the_last_backup_before_a_loss() {
 
     let rebuild = world.run(&["rebuild", "prodmq", "--no-import", "--dry-run"]).output();
     assert!(rebuild.contains(&format!("backup restore prodmq {good}")), "{rebuild}");
+}
+
+#[test]
+fn recommends_the_backup_instead_of_giving_up_the_queues_that_a_reset_left_behind() {
+    let world = copyable();
+    let good = back_up(&world);
+    lose_everything(&world);
+
+    let orphan =
+        json!({"queue": ["/", "orders"], "path": "/q", "bytes": 9, "members": 3, "created": 0});
+    let findings = findings_of_doctor(&world, &format!("\"orphanedQueues\":[{orphan}],"));
+    assert!(findings.iter().all(|finding| finding["code"] != "QQ-ORPHANED"), "{findings:#?}");
+
+    let first = &findings[0];
+    assert!(first["fix"].as_str().unwrap().contains(&good), "{first:#}");
+    assert!(first["evidence"].to_string().contains("orders"), "{first:#}");
 }
 
 #[test]

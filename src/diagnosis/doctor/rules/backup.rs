@@ -85,9 +85,9 @@ pub(super) fn offer_restore(snapshot: &Snapshot, findings: &mut Vec<(Layer, Find
         // advise giving up messages that the backup has.
         let leftovers =
             findings.extract_if(.., |(_, it)| is_total && it.code == ErrorCode::QqOrphaned);
-        let finding = Finding::info(ErrorCode::DataLost, title)
-            .warning_if(is_total)
-            .evidence_lines(leftovers.map(|(_, it)| it.title));
+        let evidence = leftovers.flat_map(|(_, it)| [it.title].into_iter().chain(it.evidence));
+        let finding =
+            Finding::info(ErrorCode::DataLost, title).warning_if(is_total).evidence_lines(evidence);
         findings.push((Layer::Broker, with_restore(finding, snapshot, &loss.backup)));
     }
 }
