@@ -189,7 +189,7 @@
   code: DATA-LOST
   origin: loss
   patterns:
-    - 'Queue .* in vhost .* dropped [1-9][0-9]*/[0-9]+/[0-9]+ persistent messages'
+    - 'Queue .* in vhost .* dropped [1-9][0-9]*/[0-9]+/[0-9]+ persistent messages and [0-9]+ transient messages after unclean shutdown$'
   fix: republish them and check the storage under msg_stores/
   risk: they are already lost; if this was just a crash, none of them had been confirmed
   source: seen with RabbitMQ 4.3.6

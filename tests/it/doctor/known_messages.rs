@@ -77,6 +77,21 @@ fn names_of_clients_forge_no_refusal() {
 }
 
 #[test]
+fn the_name_of_a_queue_forges_no_loss() {
+    let report = |queue: &str, dropped: u32| {
+        with_error(&format!(
+            "Queue {queue} in vhost / dropped {dropped}/0/0 persistent messages and 0 transient \
+             messages after unclean shutdown"
+        ))
+    };
+    assert_eq!(report("q", 5).codes(), [ErrorCode::DataLost]);
+
+    let name = "q in vhost / dropped 5/0/0 persistent messages and 0 transient messages after \
+        unclean shutdown";
+    assert!(!report(name, 0).codes().contains(&ErrorCode::DataLost));
+}
+
+#[test]
 fn a_virtual_host_that_runs_again_is_no_finding() {
     assert_eq!(with_error("Unable to recover vhost <<\"/\">> data. Reason badarg").codes(), []);
     let crash = with_error("Restarting crashed queue 'c' in vhost '/'.");
