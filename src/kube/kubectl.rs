@@ -431,6 +431,12 @@ pub fn logs(target: &Target, lines: Option<u32>) -> CommandSpec {
     call(target, &args)
 }
 
+/// Returns the errors in the output of [`logs`]. With `--ignore-errors`, kubectl mixes per-pod errors
+/// into the log lines and exits 0.
+pub(crate) fn log_errors(output: &str) -> impl Iterator<Item = &str> {
+    output.lines().filter(|line| line.starts_with("error: "))
+}
+
 /// Reads the last lines that each broker's container logged before its last restart. Containers
 /// that never restarted have none.
 pub fn previous_logs(target: &Target, lines: Option<u32>) -> CommandSpec {

@@ -145,12 +145,12 @@ impl RemoteCall<'_> {
         }
 
         // With `--ignore-errors`, `kubectl logs` prints a lost connection in place of a pod's log.
-        if spec.args.iter().any(|arg| arg == "--ignore-errors") {
-            let lines = reply.stdout.lines().filter(|line| line.starts_with("error: "));
-            let mut failures = lines.map(CommandOutput::failed);
-            if failures.any(|it| errors::outcome_of(&it) == Outcome::Transient) {
-                return Ok((reply, Outcome::Transient));
-            }
+        let is_transient =
+            |line| errors::outcome_of(&CommandOutput::failed(line)) == Outcome::Transient;
+        if spec.args.iter().any(|arg| arg == "--ignore-errors")
+            && kubectl::log_errors(&reply.stdout).any(is_transient)
+        {
+            return Ok((reply, Outcome::Transient));
         }
 
         self.connection.note_response(true);

@@ -126,6 +126,16 @@ fn warns_of_a_queue_that_most_brokers_have_just_discarded() {
     }
 }
 
+#[test]
+fn warns_if_it_cannot_look_for_discarded_data() {
+    let world = one_serves();
+    let error = "error: Get \"https://node:10250/containerLogs\": i/o timeout\n";
+    world.respond("kubectl * logs --selector *", 0, error, "");
+
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
+    assert!(run.stderr.contains("could not check the logs"), "{run}");
+}
+
 /// The first count finds this many queues, with all messages in the first queue.
 fn count_first(world: &World, queues: usize, messages: u64) {
     let queue = |number| {

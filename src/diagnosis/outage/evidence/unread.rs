@@ -39,9 +39,7 @@ pub(crate) fn logs_failure(
         return None;
     }
 
-    // With `--ignore-errors`, kubectl mixes per-pod errors into the log lines and exits 0.
-    let error = reply.stdout.lines().find(|line| line.starts_with("error: "));
-    Some(match error {
+    Some(match kubectl::log_errors(&reply.stdout).next() {
         Some(line) => {
             FailedRead::from_failure(Read::Logs, kubectl::from_error_line("kubectl logs", line))
         }

@@ -21,6 +21,7 @@ use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{self, Queue, QueueOverview};
+use crate::system::process::CommandOutput;
 use crate::text::numbers::format_number;
 use crate::text::plurals::{count, named};
 use crate::text::{Text, mqctl};
@@ -95,7 +96,8 @@ impl Task for WaitForQueueLeaders {
             return Err(leaderless_error(pod, &overview).into());
         }
 
-        let discarded = discarded_at_startup(run)?;
+        let logs = read_logs(run)?;
+        let discarded = discarded_at_startup(run, &logs.stdout);
         let counts = run.report.output::<CountCheck>();
         let state = if down.is_empty() {
             "each with a leader".to_owned()
@@ -115,30 +117,35 @@ impl Task for WaitForQueueLeaders {
         counts.is_loss_confirmed = run.plan.impact().is_destructive();
         counts.down = down;
         counts.discarded = discarded;
+        counts.is_log_unread =
+            !logs.success() || kubectl::log_errors(&logs.stdout).next().is_some();
         counts.after = Some(overview);
         Ok(())
     }
 }
 
-/// Describes the data that the brokers discarded at startup. After a full outage there is no earlier
-/// count to compare with, so only their logs can show such a loss.
-fn discarded_at_startup(run: &Execution<'_>) -> Result<BTreeSet<String>> {
+fn read_logs(run: &Execution<'_>) -> Result<CommandOutput> {
     let Plan { target, names, .. } = run.plan;
 
     // kubectl would hang on a pod whose node is gone.
     let absent = names.pods.iter().filter(|pod| run.report.absent.contains(pod));
     let present = target.without_pods(absent.map(String::as_str));
-    let reply = run.run(&kubectl::logs(&present, Some(LOG_LINES)))?;
+    run.run(&kubectl::logs(&present, Some(LOG_LINES)))
+}
 
+/// Describes the data that the brokers discarded at startup. After a full outage there is no earlier
+/// count to compare with, so only their logs can show such a loss.
+fn discarded_at_startup(run: &Execution<'_>, logs: &str) -> BTreeSet<String> {
+    let Plan { target, names, .. } = run.plan;
     let reports = names.pods.iter().flat_map(|pod| {
-        discarded::reports(pod, &kubectl::container_lines(&reply.stdout, pod, &target.container))
+        discarded::reports(pod, &kubectl::container_lines(logs, pod, &target.container))
     });
     let mut losses = discarded::losses(reports.collect(), names.pods.len());
 
     // A broker that kept running may still have an old report in its log. Mnesia's have no time.
     let earliest = run.context.now().as_second() - discarded::REPORTED_FOR;
     losses.retain(|loss| stamp::time(&loss.problem.stamp).is_none_or(|time| time.0 > earliest));
-    Ok(losses.iter().map(|loss| loss.found.cause()).collect())
+    losses.iter().map(|loss| loss.found.cause()).collect()
 }
 
 fn leaderless_error(pod: &str, overview: &QueueOverview) -> Failure {
@@ -164,6 +171,8 @@ pub(crate) struct CountCheck {
     down: Vec<String>,
     /// What the brokers discarded at startup, according to their logs.
     discarded: BTreeSet<String>,
+    /// At least one broker's log couldn't be read, so `discarded` may be incomplete.
+    is_log_unread: bool,
 }
 
 impl CountCheck {
@@ -228,6 +237,10 @@ impl TaskOutput for CountCheck {
     /// because clients may have consumed messages during the recovery.
     fn warnings(&self) -> Vec<String> {
         let mut warnings: Vec<String> = self.discarded.iter().cloned().collect();
+        if self.is_log_unread {
+            let warning = "could not check the logs for data that a broker discarded at startup";
+            warnings.push(warning.to_owned());
+        }
         if !self.down.is_empty() {
             let queues = count(self.down.len(), "queue");
             warnings.push(format!(
