@@ -215,6 +215,12 @@ impl World {
 
     /// Like `respond`, but it takes precedence over earlier rules for the same pattern.
     pub fn respond_first(&self, pattern: &str, stdout: &str) {
+        self.forget_responses(pattern);
+        self.respond(pattern, 0, stdout, "");
+    }
+
+    /// Disables all earlier rules for this pattern.
+    pub fn forget_responses(&self, pattern: &str) {
         for (file, bytes) in self.files_below("rules") {
             let rule: Rule = serde_json::from_slice(&bytes).unwrap();
             if rule.pattern == pattern {
@@ -224,7 +230,6 @@ impl World {
                 );
             }
         }
-        self.respond(pattern, 0, stdout, "");
     }
 
     /// Lets a call that the stand-in doesn't know fail the command, but not the test.

@@ -301,11 +301,18 @@ fn a_failed_data_check_goes_back() {
 fn a_forbidden_read_leaves_the_new_brokers_running() {
     let world = on_bitnami();
     let refusal = "Error from server (Forbidden): User \"ci\" cannot list resource \"pods\"";
-    world.respond_after(HELM_UPGRADE, "kubectl * get pods *", 1, "", refusal);
+    let pods = "kubectl * get pods *";
+    world.respond_after(HELM_UPGRADE, pods, 1, "", refusal);
 
     let run = world.run(&SWITCH).assert_exit(77);
     assert_eq!(deployed_chart(&world), Chart::Builtin, "{run}");
     assert_eq!(read_object(&world, SET)["spec"]["replicas"], 3);
+
+    // Once the permission is granted, the same command finishes the switch.
+    assert!(run.stderr.contains("ask an administrator for the `list pods` permission"), "{run}");
+    world.forget_responses(pods);
+    world.run(&SWITCH).assert_exit(0);
+    assert_settled_on(&world, Chart::Builtin);
 }
 
 #[test]
