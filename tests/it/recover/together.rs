@@ -4,8 +4,8 @@ use insta::assert_snapshot;
 use serde_json::json;
 use stand_in::Call;
 
-use crate::fixtures::brokers::{forgotten_queue, with_pod_prefix};
-use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::brokers::{forgotten_queue, with_doctor_probes, with_pod_prefix};
+use crate::fixtures::cluster::{now_as_rfc3339, stateful_set_with_policy};
 use crate::fixtures::commands::RECOVER_AUTO;
 use crate::fixtures::outages::{
     RUNNING_VM, all_brokers_waiting, erase_volume, majority_lost, mnesia_probe, one_volume_lost,
@@ -102,20 +102,24 @@ fn counts_messages_first_if_a_broker_is_running() {
     );
 }
 
-/// Returns the output of a recovery after these pods started without a quorum queue at `time`.
-fn recover_after_forgetting(pods: &[&str], time: &str) -> Transcript {
-    let world = one_serves();
+/// Makes these pods log that they started without a quorum queue at `time`.
+fn forget_a_queue(world: &World, pods: &[&str], time: &str) {
     for pod in pods {
         let log = with_pod_prefix(pod, &forgotten_queue(time, "orders"));
         world.write(&format!("cluster/log.{pod}"), &log);
     }
+}
+
+fn recover_after_forgetting(pods: &[&str], time: &str) -> Transcript {
+    let world = one_serves();
+    forget_a_queue(&world, pods, time);
     world.run(&RECOVER_AUTO).assert_exit(0)
 }
 
 #[test]
 fn warns_of_a_queue_that_most_brokers_have_just_discarded() {
     let warning = "a quorum queue started empty";
-    let now = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
+    let now = now_as_rfc3339();
 
     let run = recover_after_forgetting(&PODS[1..], &now);
     assert!(run.stderr.contains(warning) && run.stderr.contains("mqctl doctor prodmq"), "{run}");
@@ -130,10 +134,27 @@ fn warns_of_a_queue_that_most_brokers_have_just_discarded() {
 fn warns_if_it_cannot_look_for_discarded_data() {
     let world = one_serves();
     let error = "error: Get \"https://node:10250/containerLogs\": i/o timeout\n";
-    world.respond("kubectl * logs --selector *", 0, error, "");
+    let logs = "kubectl * logs --selector *";
+    world.respond(logs, 0, error, "");
 
     let run = world.run(&RECOVER_AUTO).assert_exit(0);
     assert!(run.stderr.contains("could not check the logs"), "{run}");
+
+    // Once the logs are readable, the hint finds what the recovery missed.
+    world.forget_responses(logs);
+    let world = with_doctor_probes(world);
+    let now = now_as_rfc3339();
+    let mut status = objects::running(true);
+    status["containerStatuses"][0]["state"]["running"]["startedAt"] = json!(now);
+    for pod in PODS {
+        world.forget_responses(&format!("* json pod/{pod}"));
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
+    }
+    forget_a_queue(&world, &PODS[1..], &now);
+
+    let hint: Vec<&str> = run.hint().split_whitespace().skip(1).collect();
+    let doctor = world.run(&hint);
+    assert!(doctor.stdout.contains("a quorum queue started empty"), "{doctor}");
 }
 
 /// The first count finds this many queues, with all messages in the first queue.

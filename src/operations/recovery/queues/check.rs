@@ -229,8 +229,12 @@ impl TaskOutput for CountCheck {
             return Some(mqctl!["doctor", profile].comment("shows what RabbitMQ discarded"));
         }
 
-        let show_evidence = mqctl!["recover", profile, "--evidence-only", "-o", "json"];
-        self.has_losses().then(|| show_evidence.comment("shows the evidence from each broker"))
+        if self.has_losses() {
+            let show_evidence = mqctl!["recover", profile, "--evidence-only", "-o", "json"];
+            return Some(show_evidence.comment("shows the evidence from each broker"));
+        }
+
+        self.is_log_unread.then(|| mqctl!["doctor", profile].comment("checks the logs again"))
     }
 
     /// Warns about missing queues and messages. A lower count doesn't necessarily mean a loss,
