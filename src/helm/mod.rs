@@ -502,11 +502,6 @@ pub fn read_template(reply: &CommandOutput) -> Result<&str, Failure> {
     Ok(&reply.stdout)
 }
 
-/// Lists the configured chart repositories.
-pub fn repositories() -> CommandSpec {
-    call_without_cluster(&["repo", "list", "--output", "json"])
-}
-
 /// Uninstalls the release. The volumes and mqctl's Secret are kept, because they aren't part of it.
 pub fn uninstall(target: &Target) -> Op {
     uninstall_with(target, &[])

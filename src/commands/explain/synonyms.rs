@@ -177,6 +177,16 @@ pub(crate) fn suggest(error: &clap::Error) -> Option<clap::Error> {
     Some(clap::Error::raw(ErrorKind::InvalidSubcommand, message))
 }
 
+/// Returns a better error if the format in `export NAME FORMAT` is the name of a deployment tool.
+pub(crate) fn suggest_for_format() -> Option<clap::Error> {
+    let format = std::env::args_os().skip_while(|argument| argument != "export").nth(2)?;
+    let tool = ["argo", "argocd", "flux", "helmfile"].into_iter().find(|tool| format == *tool)?;
+
+    let hint = mqctl!["export", "NAME", "values"].offline().comment("see docs/gitops.md");
+    let message = format!("unknown format `{tool}`\nhint: {hint}\n");
+    Some(clap::Error::raw(ErrorKind::InvalidValue, message))
+}
+
 /// Returns a better error for a flag or chart that comes from a Helm command line.
 pub(crate) fn suggest_for_flag(error: &clap::Error) -> Option<clap::Error> {
     // Elsewhere, `-f` is more likely to mean `--force` or `--follow`.

@@ -24,15 +24,13 @@ use crate::system::process::Program;
 use crate::ui::document::Document;
 use crate::ui::output;
 use rendering::Rendering;
-use source::ExportTool;
 
 pub(crate) mod chart;
 mod documents;
 mod notes;
 mod rendering;
-mod source;
 
-/// Export a release for Flux, Argo CD, Helmfile, Helm or kubectl
+/// Export a release as Helm values or manifests
 ///
 /// The export uses the same values as `mqctl install` and refers to Secrets by name, so it contains
 /// no passwords, cookies or keys. Notes on stderr tell you what else needs to be set up. To export
@@ -45,8 +43,7 @@ mod source;
 #[command(after_help = "\
 Examples:
   mqctl export prodmq manifests > prodmq.yaml     for kubectl apply
-  mqctl export prodmq values > values.yaml        for helm upgrade --install
-  mqctl export prodmq flux --helm-repository oci://registry.example/charts")]
+  mqctl export prodmq values > values.yaml        for Helm or a GitOps tool")]
 pub struct ExportArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(id = "profile_name", value_name = "NAME")]
@@ -54,27 +51,6 @@ pub struct ExportArgs {
     /// Export format
     #[arg(value_enum)]
     pub format: ExportFormat,
-    /// Fetch the chart from this repository (oci://… or https://…)
-    ///
-    /// Defaults to the repository in `chart.ref`. To publish the built-in chart, get a copy with
-    /// `mqctl chart export`.
-    #[arg(long, value_name = "URL", conflicts_with_all = ["git_repository", "chart_path"])]
-    pub helm_repository: Option<String>,
-    /// Fetch the chart from this Git repository (flux, argo)
-    #[arg(long, value_name = "URL", requires = "chart_path")]
-    pub git_repository: Option<String>,
-    /// Use this branch of the Git repository
-    #[arg(
-        long,
-        value_name = "BRANCH",
-        default_value = "main",
-        requires = "git_repository",
-        conflicts_with = "helm_repository"
-    )]
-    pub git_branch: String,
-    /// Path to the chart, in Git or relative to the helmfile
-    #[arg(long, value_name = "PATH")]
-    pub chart_path: Option<String>,
     /// Don't read the cluster; assume a new installation
     #[arg(long)]
     pub offline: bool,
@@ -83,12 +59,6 @@ pub struct ExportArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ExportFormat {
-    /// A Flux Helm release and its chart source
-    Flux,
-    /// An Argo CD Application
-    Argo,
-    /// A helmfile.yaml
-    Helmfile,
     /// A Helm values file
     Values,
     /// The rendered objects, for kubectl
@@ -98,7 +68,7 @@ pub enum ExportFormat {
 /// Everything that the documents and notes are built from.
 struct Export<'a> {
     release: &'a Release,
-    destination: ExportTool,
+    format: ExportFormat,
     /// `None` with `--offline`.
     state: Option<ClusterState>,
     values: Value,
@@ -109,7 +79,6 @@ pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
     let mut release = context.load_with_policy(Some(&args.name), LookupPolicy::Always)?;
     context.tools.require_installed(&Program::Helm)?;
     rendering::require_secret_references(&release.profile)?;
-    let destination = ExportTool::find(context, args, &release.profile)?;
 
     let state = if args.offline {
         None
@@ -135,10 +104,9 @@ pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
     }
     let rendering = Rendering::fetch(context, &release, state.as_ref(), &values)?;
 
-    // Argo CD and kubectl can't look up existing volumes. The other tools can, and their lookup
-    // beats an offline guess.
-    let is_pinned =
-        state.is_some() || matches!(args.format, ExportFormat::Argo | ExportFormat::Manifests);
+    // Offline, leave these out of a values file: Helm can look up existing volumes, which beats a
+    // guess.
+    let is_pinned = state.is_some() || args.format == ExportFormat::Manifests;
     if is_pinned
         && release.profile.builtin_default(INITIAL_QUEUE_TYPE).is_some()
         && let Some(set) = rendered_stateful_set(&rendering.objects, &release.names.stateful_set)
@@ -148,8 +116,8 @@ pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
         }
     }
 
-    let export = Export { release: &release, destination, state, values, rendering };
-    print(context, args.format, &export);
+    let export = Export { release: &release, format: args.format, state, values, rendering };
+    print(context, &export);
     Ok(ExitCode::Success)
 }
 
@@ -181,14 +149,14 @@ pub(crate) struct ExportDocument<'a> {
 
 impl Document for ExportDocument<'_> {}
 
-fn print(context: &Context, format: ExportFormat, export: &Export<'_>) {
+fn print(context: &Context, export: &Export<'_>) {
     let yaml = export.to_yaml();
     let notes = export.notes();
 
     if context.json() {
         output::print_json(ExportDocument {
             target: &export.release.target,
-            format,
+            format: export.format,
             content: yaml,
             notes,
         });

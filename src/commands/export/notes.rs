@@ -4,8 +4,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::Export;
-use super::source::ExportTool;
+use super::{Export, ExportFormat};
 use crate::live::state::volume_settings::INITIAL_QUEUE_TYPE;
 use crate::system::secret::{KEYS, SecretKind};
 use crate::text::{Text, mqctl, text};
@@ -138,7 +137,7 @@ impl Export<'_> {
 
     fn chart(&self) -> Option<Note> {
         let profile = &self.release.profile;
-        if !profile.uses_embedded_chart() || matches!(self.destination, ExportTool::Manifests) {
+        if !profile.uses_embedded_chart() || self.format == ExportFormat::Manifests {
             return None;
         }
 

@@ -11,6 +11,7 @@ use crate::harness::family::Family;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
+use crate::shown::Page;
 
 const WITHOUT_CHART: [&str; 4] = ["install", NAME, "--without-chart", "--yes"];
 
@@ -141,9 +142,14 @@ fn helmfile(world: &mut World) {
     world.set_field("/values/podAnnotations", json!({"no-template": "{{ .Name }}"}));
     world.mqctl(&["chart", "export", "charts/rabbitmq"]).expect(0);
     world.mqctl(&WITHOUT_CHART).expect(0);
-    let file = export(world, "helmfile", &["--chart-path", "charts/rabbitmq"]);
+    let values = export(world, "values", &[]);
+    let example = Page::read("examples/helmfile.yaml")
+        .0
+        .replace("prodmq", NAME)
+        .replace("namespace: rabbitmq", &format!("namespace: {}", world.namespace.0));
+    std::fs::write(world.work().join("helmfile.yaml"), example).unwrap();
     World::run(world.command("helmfile").arg("sync")).expect(0);
-    assert_as_installed(world, &file);
+    assert_as_installed(world, &values);
     assert_eq!(
         world.namespace.object("pod", "mq-0")["metadata"]["annotations"]["no-template"],
         "{{ .Name }}"
@@ -152,12 +158,7 @@ fn helmfile(world: &mut World) {
     // The chart would record the new type on the claims if it could not look up the volumes.
     world.set_field("/defaultQueueType", json!("quorum"));
     world.set_field("/image/tag", json!(MNESIA));
-    let argo = ["--helm-repository", "oci://registry.example/charts"];
-    assert!(export(world, "argo", &argo).contains("initialQueueType: classic\n"));
-    assert!(
-        export(world, "argo", &[&argo[..], &["--offline"]].concat())
-            .contains("initialQueueType: quorum\n")
-    );
+    assert!(export(world, "values", &[]).contains("initialQueueType: classic\n"));
 }
 
 fn families(world: &mut World) {

@@ -6,11 +6,6 @@ use serde_json::json;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{PROFILE, World};
 
-const OCI: [&str; 2] = ["--helm-repository", "oci://registry.example/charts/"];
-const HTTP: [&str; 2] = ["--helm-repository", "https://charts.example"];
-const GIT: [&str; 4] =
-    ["--git-repository", "ssh://git@git.example/ops", "--chart-path", "charts/rabbitmq"];
-
 const QUORUM_SET: &str = "kind: StatefulSet\nmetadata:\n  name: prodmq\nspec:\n  volumeClaimTemplates:\n  - metadata:\n      annotations: {mqctl/initial-queue-type: quorum}\n";
 
 fn arguments<'a>(format: &'a str, flags: &[&'a str]) -> Vec<&'a str> {
@@ -22,27 +17,31 @@ fn without_digest(text: &str) -> String {
 }
 
 #[test]
-fn prints_each_format_with_each_source() {
-    let world = World::installed();
-    let mut cases = vec![arguments("values", &[]), arguments("helmfile", &GIT[2..])];
-    cases.extend(
-        ["flux", "argo", "helmfile"]
-            .iter()
-            .flat_map(|format| [arguments(format, &OCI), arguments(format, &HTTP)]),
+fn prints_the_values_and_where_to_deploy_them() {
+    let run = World::installed().run(&arguments("values", &[])).assert_exit(0);
+    assert!(
+        run.changes().is_empty()
+            && !run.output().contains(PASSWORD)
+            && !run.output().contains(COOKIE),
+        "{run}"
     );
-    cases.extend(["flux", "argo"].map(|format| arguments(format, &GIT)));
-    let mut all = Vec::new();
-    for case in cases {
-        let run = world.run(&case).assert_exit(0);
-        assert!(
-            run.changes().is_empty()
-                && !run.output().contains(PASSWORD)
-                && !run.output().contains(COOKIE),
-            "{run}"
-        );
-        all.push(format!("$ {}\n{}", run.line, without_digest(&run.stdout)));
-    }
-    assert_snapshot!(all.join("\n\n").replace(mqctl::chart::BUILTIN_VERSION, "VERSION"));
+    let values = without_digest(&run.stdout).replace(mqctl::chart::BUILTIN_VERSION, "VERSION");
+    assert_snapshot!(values, @r#"
+    # Exported by mqctl from profile prodmq, for chart mqctl-rabbitmq VERSION.
+    # Deploy it as release prodmq in namespace rabbitmq. The brokers need Secret prodmq-mqctl-credentials.
+    annotations:
+    credentials:
+      existingSecret: prodmq-mqctl-credentials
+    image:
+      repository: rabbitmq
+      tag: 4.3.8-management
+    initialQueueType: classic
+    nodeNames: full
+    replicas: 3
+    storage:
+      class: ""
+      size: 8Gi
+    "#);
 }
 
 #[test]
@@ -81,11 +80,10 @@ fn says_what_the_export_lacks() {
       # after you deploy
     Included: `initialQueueType: classic`, because the default queue type is stored on the volumes
     ");
-    let json =
-        world.run(&arguments("flux", &[&OCI[..], &["-o", "json"]].concat())).assert_exit(0).json();
+    let json = world.run(&arguments("manifests", &["-o", "json"])).assert_exit(0).json();
     assert!(json["content"].as_str().unwrap().contains("name: prodmq-external\n"), "{json:#}");
     assert_eq!(
-        (&json["notes"][3]["topic"], &json["notes"][3]["kind"]),
+        (&json["notes"][2]["topic"], &json["notes"][2]["kind"]),
         (&json!("expose"), &json!("included"))
     );
 }
@@ -108,15 +106,17 @@ fn manifests_have_a_namespace_and_no_tests() {
 }
 
 #[test]
-fn pins_the_queue_type_unless_the_chart_can_look_it_up() {
+fn pins_the_volume_settings_only_after_reading_the_cluster() {
     let world = World::new();
     world.write("cluster/template", QUORUM_SET);
-    for (format, is_pinned) in [("argo", true), ("flux", false)] {
-        let run =
-            world.run(&arguments(format, &[&OCI[..], &["--offline"]].concat())).assert_exit(0);
-        assert_eq!(run.stdout.contains("initialQueueType: quorum\n"), is_pinned, "{run}");
-        assert!(run.calls.iter().all(|call| call.args[0] == "template"), "{run}");
-    }
+
+    // Argo CD depends on this, because it can't look up the volumes.
+    let online = world.run(&arguments("values", &[])).assert_exit(0);
+    assert!(online.stdout.contains("initialQueueType: quorum\nnodeNames: "), "{online}");
+
+    let offline = world.run(&arguments("values", &["--offline"])).assert_exit(0);
+    assert!(!offline.stdout.contains("initialQueueType"), "{offline}");
+    assert!(offline.calls.iter().all(|call| call.args[0] == "template"), "{offline}");
 }
 
 #[test]
@@ -141,48 +141,12 @@ fn warns_about_a_version_step() {
 }
 
 #[test]
-fn takes_the_source_from_the_profile() {
+fn suggests_values_instead_of_a_format_for_each_tool() {
     let world = World::new();
-    world.write("shown.chart", "name: rabbitmq\nversion: 16.0.16\n");
-    world.write("shown.values", "auth: {username: user}\nclustering: {forceBoot: false}\n");
-    world.respond(
-        "helm repo list*",
-        0,
-        r#"[{"name":"bitnami","url":"https://charts.example/b"}]"#,
-        "",
-    );
-    for (reference, url) in [
-        ("bitnami/rabbitmq", "https://charts.example/b"),
-        ("oci://r.example/bitnamicharts/rabbitmq", "r.example/bitnamicharts"),
-    ] {
-        world.profile(
-            "prodmq",
-            &format!(
-                "{PROFILE}chart: {{ref: '{reference}', version: 16.0.16}}\nimage: {{repository: mq, tag: 4.0.5}}\n"
-            ),
-        );
-        let run = world.run(&arguments("argo", &[])).assert_exit(0);
-        assert!(
-            run.stdout.contains(&format!("repoURL: {url}\n    targetRevision: 16.0.16\n")),
-            "{run}"
-        );
+    for line in [arguments("helmfile", &[]), arguments("flux", &["--chart-path", "charts/mq"])] {
+        let run = world.run(&line).assert_exit(64);
+        assert!(run.stderr.contains("hint: mqctl export NAME values"), "{run}");
     }
-}
-
-#[test]
-fn refuses_an_export_without_a_usable_source() {
-    let world = World::new();
-    let refusals = [
-        arguments("flux", &[]),
-        arguments("argo", &GIT[2..]),
-        arguments("helmfile", &GIT),
-        arguments("values", &OCI),
-        arguments("flux", &["--helm-repository", "charts.example"]),
-        arguments("flux", &["--helm-repository", "https://token@charts.example"]),
-    ];
-    assert_snapshot!(
-        refusals.map(|arguments| world.run(&arguments).assert_exit(64).output()).join("\n")
-    );
 }
 
 #[test]

@@ -10,8 +10,6 @@ fn rejects_flags_that_would_be_ignored() {
         "connect prodmq --force -- true",
         "connect prodmq --reveal -- true",
         "connect prodmq --ui -- true",
-        "export prodmq flux --helm-repository https://charts.example --git-branch next",
-        "export prodmq flux --helm-repository https://charts.example --chart-path charts/mq",
         "recover prodmq --evidence-only --broker prodmq-0",
     ] {
         let run = world.run(&line.split(' ').collect::<Vec<_>>()).assert_exit(64);

@@ -91,9 +91,10 @@ fn all_example_profiles_load() {
     }
 }
 
-/// Finds commands in `- run: mqctl …` and in `run: |` blocks.
+/// Finds commands in `- run: mqctl …`, in `run: |` blocks and indented in comments.
 fn commands_of_pipeline(text: &str) -> Vec<String> {
     let bare = |line: &str| {
+        let line = line.trim_start_matches("#   ");
         line.trim_start().trim_start_matches("- ").trim_start_matches("run: ").to_owned()
     };
     let text = text.lines().map(bare).collect::<Vec<_>>().join("\n");
