@@ -25,4 +25,4 @@ spec:
     - repoURL: https://git.example/ops.git
       targetRevision: main
       ref: values
-  # There's no automatic sync, because it would undo `mqctl stop` and interfere with a recovery.
+  # Before you add an automated `syncPolicy`, read "Operate the release" in docs/gitops.md.

@@ -77,6 +77,11 @@ impl ResourceNames {
         is_numbered(pod, &self.stateful_set) || self.pods.iter().any(|own| own == pod)
     }
 
+    /// Like [`Self::is_broker_volume`], whichever template the claim was created from.
+    pub(crate) fn is_any_broker_volume(&self, claim: &str) -> bool {
+        claim.match_indices('-').any(|(at, _)| self.is_broker_pod(&claim[at + 1..]))
+    }
+
     /// Whether the claim belongs to a broker pod and was created from this template.
     pub(crate) fn is_broker_volume(&self, claim: &str, template: &str) -> bool {
         let pod = claim.strip_prefix(template).and_then(|rest| rest.strip_prefix('-'));

@@ -136,6 +136,12 @@ pub struct Globals {
     )]
     pub confirm: Option<String>,
 
+    /// State that Argo CD or Flux is paused, if mqctl can't check
+    ///
+    /// Only needed to stop brokers or recreate the StatefulSet. --confirm doesn't imply it.
+    #[arg(long, global = true, help_heading = "Confirmation")]
+    pub gitops_paused: bool,
+
     /// Never prompt: use defaults, or fail if an answer is required
     #[arg(
         long,

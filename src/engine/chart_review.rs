@@ -29,12 +29,7 @@ pub(super) fn add_to(context: &Context, plan: &mut Plan) -> Result<()> {
             let review = match op.effect() {
                 Effect::Uninstalls { .. } => review_uninstall(context, target)?,
                 Effect::RollsBack { revision, .. } => review_rollback(context, target, *revision)?,
-                Effect::Deploys { .. }
-                | Effect::Isolated
-                | Effect::ChangesStatefulSet
-                | Effect::StopsLastBroker
-                | Effect::HoldsBrokers
-                | Effect::RecreatesClaim => continue,
+                _ => continue,
             };
             show(review, step, &mut shown);
         }

@@ -1,55 +1,271 @@
-//! Suspends Argo CD or Flux so that it can't undo a plan's steps.
+//! Keeps Argo CD and Flux from undoing a plan's steps, or turning them into a loss. The calls in a
+//! plan decide whether that's needed, so no planner has to think of it.
 
-use super::operator::{effect_of, holds_brokers};
-use super::{Action, Condition, Step, Verb};
-use crate::kube::gitops::{GitSync, SyncState};
-use crate::kube::op::Effect;
+use std::time::Duration;
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::execution::Execution;
+use super::{Action, Condition, Plan, Step, Task, Verb, wait};
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::gitops::{GitSync, NEVER_PRUNE, SUSPENSION, SyncObject, SyncState};
+use crate::kube::kubectl;
+use crate::kube::objects::{self, Metadata, VolumeClaim};
+use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
-use crate::text::Text;
+use crate::text::{Text, text};
+use crate::ui::output;
+use crate::ui::prompt::{self, Interactivity};
 
-/// Adds the steps. Returns a warning instead if mqctl cannot suspend the tool.
-pub(super) fn add_steps(sync: &GitSync, target: &Target, steps: &mut Vec<Step>) -> Option<Text> {
-    let holds_brokers = holds_brokers(steps);
-    let mut changes_set = holds_brokers;
-    let mut leaves_running = false;
-    for action in steps.iter().flat_map(|step| &step.actions) {
-        let effect = effect_of(action);
-        let uninstalls = matches!(effect, Effect::Uninstalls { .. });
-        if uninstalls || matches!(effect, Effect::ChangesStatefulSet | Effect::StopsLastBroker) {
-            changes_set = true;
-            leaves_running = *effect == Effect::ChangesStatefulSet;
-        }
-        leaves_running |= matches!(action, Action::Wait(Condition::AllReady));
+/// How long a suspension has to last before it counts. An `ApplicationSet` undoes one within a
+/// second.
+const PROBATION: Duration = Duration::from_secs(3);
+
+/// Adds the steps that suspend and resume these controllers, and that protect the volumes from
+/// them. Notes the ones that somebody else has to pause.
+pub(super) fn add_steps(plan: &mut Plan, syncs: Vec<GitSync>) {
+    if syncs.is_empty() {
+        return;
     }
 
-    match sync.state {
-        SyncState::Active if changes_set => {
-            let step = Step::changes(Verb::SUSPEND, sync.to_string(), "")
+    let course = Course::of(plan);
+    protect_volumes(plan);
+
+    for sync in syncs {
+        let must_pause =
+            course.needs_pause && matches!(sync.state, SyncState::Active | SyncState::Unknown);
+        if must_pause && sync.is_within_reach {
+            let step = Step::changes(Verb::SUSPEND, sync.object.to_string(), "")
                 .effects(["It would otherwise undo the changes"])
-                .run(sync.set_suspended(target, true));
-            steps.insert(0, step);
+                .action(Suspend(sync.object.clone()));
+            plan.begin_with([step]);
         }
-        SyncState::SuspendedByMqctl => {}
-        SyncState::OutOfReach if changes_set => {
-            let advice = "mqctl cannot reach it, so suspend it yourself until the brokers are running \
-                 again";
-            return Some(format!("{sync} may undo these steps; {advice}").into());
+
+        // After `mqctl stop`, it stays paused until the brokers are started again.
+        let may_be_paused_for_us = must_pause
+            || sync.state == SyncState::SuspendedByMqctl
+            || (sync.state == SyncState::Unknown && course.starts_brokers);
+        if may_be_paused_for_us && course.leaves_running {
+            resume(plan, &sync);
+        } else if must_pause && !sync.is_within_reach {
+            let duty = format!("Keep {} paused until all brokers are back.", sync.object);
+            plan.next_steps.push(duty.into());
         }
-        _ => return None,
-    }
 
-    // After `mqctl stop`, it stays suspended until the brokers are started again.
-    if leaves_running && !holds_brokers {
-        let step = Step::changes(Verb::RESUME, sync.to_string(), "it will sync from Git again")
-            .run(sync.set_suspended(target, false));
-
-        // Resume before the final health check, so that a failed check doesn't leave it suspended.
-        let last = steps.iter().rposition(|step| step.actions.iter().any(needs_suspension));
-        steps.insert(last.map_or(steps.len(), |last| last + 1), step);
+        if must_pause && !sync.is_within_reach {
+            plan.unpaused.push(sync);
+        }
     }
-    None
 }
 
-fn needs_suspension(action: &Action) -> bool {
-    matches!(action, Action::Wait(_)) || *effect_of(action) == Effect::ChangesStatefulSet
+/// What a plan does to the brokers' StatefulSet.
+#[derive(Default)]
+struct Course {
+    /// For a while, it differs from what's in Git.
+    needs_pause: bool,
+    starts_brokers: bool,
+    /// In the end, no broker is stopped or held back.
+    leaves_running: bool,
+}
+
+impl Course {
+    fn of(plan: &Plan) -> Self {
+        let mut course = Self::default();
+        let mut holds_brokers = false;
+
+        for action in plan.steps.iter().flat_map(|step| &step.actions) {
+            for op in action.ops(&plan.target, &plan.names) {
+                let effect = op.effect();
+                if effect.involves_stateful_set() {
+                    course.needs_pause |= *effect != Effect::StartsBrokers;
+                    course.starts_brokers |= *effect == Effect::StartsBrokers;
+                    course.leaves_running =
+                        matches!(effect, Effect::ChangesStatefulSet | Effect::StartsBrokers);
+                }
+                holds_brokers |= *effect == Effect::HoldsBrokers;
+            }
+            course.leaves_running |= matches!(action, Action::Wait(Condition::AllReady));
+        }
+
+        course.leaves_running &= !holds_brokers;
+        course
+    }
+}
+
+fn resume(plan: &mut Plan, GitSync { object, is_within_reach, .. }: &GitSync) {
+    if !is_within_reach {
+        let reminder = format!("If {object} is paused, it can now be resumed: ");
+        plan.next_steps.push(text![reminder, object.command(false)]);
+        return;
+    }
+
+    let step = Step::changes(Verb::RESUME, object.to_string(), "it will sync from Git again")
+        .run(object.set_suspended(&plan.target, false));
+
+    // Resume before the final health check, so that a failed check doesn't leave it suspended.
+    let needs_suspension = |step: &Step| {
+        let ops = step.ops(&plan.target, &plan.names);
+        step.actions.iter().any(|action| matches!(action, Action::Wait(_)))
+            || ops.iter().any(|op| op.effect().involves_stateful_set())
+    };
+    let last = plan.steps.iter().rposition(needs_suspension);
+    plan.steps.insert(last.map_or(plan.steps.len(), |last| last + 1), step);
+}
+
+/// Protects the volumes before each deletion of the StatefulSet, since earlier steps may have
+/// created new ones. A paused controller needs this too: the user may be wrong, or someone may
+/// resume it.
+fn protect_volumes(plan: &mut Plan) {
+    let Plan { steps, target, names, .. } = plan;
+    let deletes_set = |action: &Action| {
+        let is_deletion =
+            |op: &Op| matches!(op.effect(), Effect::DeletesStatefulSet | Effect::Uninstalls { .. });
+        action.ops(target, names).iter().any(is_deletion)
+    };
+
+    for step in steps {
+        if let Some(deletion) = step.actions.iter().position(deletes_set) {
+            step.actions.insert(deletion, ForbidPruning.into());
+        }
+    }
+}
+
+/// Refuses the plan if mqctl has seen that a controller is active, and can't suspend it. Warns if
+/// it can't tell.
+pub(super) fn check(context: &Context, plan: &mut Plan) -> Result<(), Failure> {
+    for GitSync { object, state, .. } in &plan.unpaused {
+        if *state == SyncState::Active {
+            let message =
+                format!("{object} would undo these steps, and you aren't allowed to suspend it");
+            return Err(refusal(message).hint(how_to_pause(object)).hint(TRY_AGAIN));
+        }
+        if !context.globals.gitops_paused {
+            let warning = format!("{object} may undo these steps unless it's paused");
+            plan.warnings.push(warning.into());
+        }
+    }
+    Ok(())
+}
+
+/// Makes the user state that each controller that mqctl can't see is paused. Consent to the plan
+/// doesn't imply that.
+pub(super) fn require_statement(context: &Context, plan: &Plan) -> Result<()> {
+    if context.globals.gitops_paused {
+        return Ok(());
+    }
+
+    for GitSync { object, .. } in &plan.unpaused {
+        let message = format!("mqctl can't tell whether {object} is paused");
+        if context.interactivity == Interactivity::NonInteractive {
+            let state_it = "once it's paused, run the same command with --gitops-paused";
+            return Err(refusal(message).hint(how_to_pause(object)).hint(state_it).into());
+        }
+
+        output::print_status_always(text![message, ". To pause it: ", how_to_pause(object)]);
+        if !prompt::confirm("Is it paused? [y/N]")? {
+            return Err(Failure::new(ErrorKind::Declined, "nothing was changed").into());
+        }
+    }
+    Ok(())
+}
+
+const TRY_AGAIN: &str = "then run the same command again";
+
+fn refusal(message: String) -> Failure {
+    Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::GitOps)
+}
+
+fn how_to_pause(object: &SyncObject) -> Text {
+    object.command(true).comment("for someone with access to it")
+}
+
+#[derive(Debug)]
+struct Suspend(SyncObject);
+
+impl Task for Suspend {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.0.set_suspended(target, true)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let (Self(object), target) = (self, &run.plan.target);
+        run.require(object.set_suspended(target, true).command())?;
+
+        let get = kubectl::get(target, &[object.subject()]).in_namespace(Some(&object.namespace));
+        let mut latest = Value::Null;
+        let was_undone = wait::poll(run, PROBATION, || {
+            let Some(mut found) = wait::fetch_objects(run, &get)? else { return Ok(None) };
+            latest = found.pop().unwrap_or_default();
+            Ok(Some(object.state(&latest, target) != SyncState::SuspendedByMqctl))
+        })?;
+        if !was_undone {
+            return Ok(());
+        }
+
+        let Metadata { owner_references, .. } =
+            objects::parse(&latest["metadata"]).unwrap_or_default();
+        let failure = match owner_references.iter().find(|owner| owner.kind == "ApplicationSet") {
+            Some(set) => refusal("its ApplicationSet removed the suspension".to_owned())
+                .hint(preserve_suspension(run, &object.namespace, &set.name)),
+            None => refusal("something removed the suspension".to_owned())
+                .hint("pause the Application or Kustomization that deploys it"),
+        };
+        Err(failure.hint(TRY_AGAIN).into())
+    }
+}
+
+/// Source: Argo CD documentation, `ApplicationSet`, "Preserving changes made to an Applications
+/// annotations and labels".
+fn preserve_suspension(run: &Execution<'_>, namespace: &str, name: &str) -> Text {
+    let target = Target { namespace: namespace.to_owned(), ..run.plan.target.clone() };
+    let subject = format!("applicationsets.argoproj.io/{name}");
+
+    // A patch replaces the whole list.
+    let Some(set) =
+        run.read(&kubectl::get(&target, std::slice::from_ref(&subject))).visible().pop()
+    else {
+        let annotations = SUSPENSION.join(" and ");
+        return format!("have {annotations} added to its `preservedFields.annotations`").into();
+    };
+    let existing = set["spec"]["preservedFields"]["annotations"].as_array().into_iter().flatten();
+    let others = existing.filter_map(Value::as_str).filter(|key| !SUSPENSION.contains(key));
+    let annotations: Vec<&str> = others.chain(SUSPENSION).collect();
+
+    let patch = json!({"spec": {"preservedFields": {"annotations": annotations}}}).to_string();
+    let command = target.kubectl(&["patch", &subject, "--type", "merge", "--patch", &patch]);
+    command.comment("or the same in Git, if it's deployed from there")
+}
+
+/// Annotates the pods and all of the StatefulSet's claims, including those of removed brokers.
+#[derive(Debug)]
+struct ForbidPruning;
+
+impl Task for ForbidPruning {
+    fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op> {
+        let claims: Vec<&str> = names.claims.iter().map(String::as_str).collect();
+        vec![kubectl::annotate_claims(target, &claims, &NEVER_PRUNE), annotate_pods(target)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let Plan { target, names, .. } = run.plan;
+        let all: Vec<VolumeClaim> =
+            run.read(&kubectl::list_all(target, "persistentvolumeclaims")).parse()?;
+
+        let claims = all.iter().map(|claim| claim.metadata.name.as_str());
+        let own: Vec<&str> = claims.filter(|claim| names.is_any_broker_volume(claim)).collect();
+        if !own.is_empty() {
+            run.require(kubectl::annotate_claims(target, &own, &NEVER_PRUNE).command())?;
+        }
+
+        // Pods come and go during a recovery, and pruning one loses nothing.
+        run.run(annotate_pods(target).command()).map(drop)
+    }
+}
+
+fn annotate_pods(target: &Target) -> Op {
+    kubectl::annotate_pods(target, &[&["--overwrite"][..], &NEVER_PRUNE].concat())
 }

@@ -87,8 +87,8 @@ pub struct Plan {
     pub summary: String,
     pub steps: Vec<Step>,
     pub warnings: Vec<Text>,
-    /// Says that Argo CD or Flux may undo the steps.
-    pub sync_warning: Option<Text>,
+    /// The Argo CD or Flux objects that may undo the steps, and that mqctl can't suspend.
+    pub(crate) unpaused: Vec<GitSync>,
     /// The controllers that would undo the steps. Cleared once steps to suspend them have been
     /// added.
     pub(crate) controllers: Controllers,
@@ -146,7 +146,7 @@ pub struct Plan {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Controllers {
     operator: Option<operator::OperatorState>,
-    git_sync: Option<GitSync>,
+    git_syncs: Vec<GitSync>,
 }
 
 impl Plan {
@@ -160,7 +160,7 @@ impl Plan {
         let Release { profile, target, names } = release;
         let controllers = Controllers {
             operator: operator::OperatorState::of(release, state),
-            git_sync: state.git_sync.clone(),
+            git_syncs: state.git_syncs.clone(),
         };
         let running = state.pods.iter().filter(|pod| pod.is_running());
 
@@ -170,7 +170,7 @@ impl Plan {
             names: names.clone(),
             summary: String::new(),
             steps,
-            sync_warning: None,
+            unpaused: Vec::new(),
             controllers,
             owners: state.owners.clone(),
             denied: state.denied.clone(),
@@ -230,13 +230,11 @@ impl Plan {
 
     /// Adds the steps that suspend and resume the operator, Argo CD and Flux.
     fn suspend_controllers(&mut self) {
-        let Controllers { operator, git_sync } = take(&mut self.controllers);
+        let Controllers { operator, git_syncs } = take(&mut self.controllers);
         if let Some(state) = &operator {
             self.steps = operator::add_steps(&self.target, state, take(&mut self.steps));
         }
-        if let Some(sync) = &git_sync {
-            self.sync_warning = gitops::add_steps(sync, &self.target, &mut self.steps);
-        }
+        gitops::add_steps(self, git_syncs);
     }
 
     /// Makes the plan clear the unfinished operation instead of warning about it.
@@ -296,7 +294,7 @@ impl Plan {
     /// this plan.
     pub(crate) fn all_warnings(&self) -> Vec<Text> {
         let mut warnings = self.warnings.clone();
-        for warning in self.steps.iter().flat_map(|step| &step.warnings).chain(&self.sync_warning) {
+        for warning in self.steps.iter().flat_map(|step| &step.warnings) {
             if !warnings.contains(warning) {
                 warnings.push(warning.clone());
             }

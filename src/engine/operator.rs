@@ -109,9 +109,13 @@ impl OperatorSteps<'_> {
             let effect = effect_of(&action).clone();
             step.actions.push(action);
             match effect {
-                Effect::ChangesStatefulSet | Effect::StopsLastBroker | Effect::HoldsBrokers => {
+                Effect::ChangesStatefulSet | Effect::DeletesStatefulSet | Effect::StartsBrokers => {
                     self.pause();
-                    self.must_resume = effect == Effect::ChangesStatefulSet;
+                    self.must_resume = true;
+                }
+                Effect::StopsLastBroker | Effect::HoldsBrokers => {
+                    self.pause();
+                    self.must_resume = false;
                 }
                 Effect::Deploys { .. } => {
                     if !self.is_paused {
@@ -185,7 +189,7 @@ fn wait_until_uninstalled(target: &Target) -> Op {
     kubectl::delete_any(target, &objects, &[], Some(kubectl::DELETION_LIMIT))
 }
 
-pub(super) fn effect_of(action: &Action) -> &Effect {
+fn effect_of(action: &Action) -> &Effect {
     match action {
         Action::Do(op) | Action::Try(op) | Action::Repeat(op) | Action::RepeatWhileBooting(op) => {
             op.effect()
@@ -197,7 +201,7 @@ pub(super) fn effect_of(action: &Action) -> &Effect {
     }
 }
 
-pub(super) fn holds_brokers(steps: &[Step]) -> bool {
+fn holds_brokers(steps: &[Step]) -> bool {
     steps.iter().flat_map(|step| &step.actions).any(|it| *effect_of(it) == Effect::HoldsBrokers)
 }
 

@@ -17,8 +17,8 @@ use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, TaskOutput, ready_line, recovered_line};
 use super::roll_call::RollCall;
 use super::{
-    Impact, Plan, PlanRun, StepId, chart_review, dead_letters, fallback, guard, kept_secrets,
-    outdated, ownership, run,
+    Impact, Plan, PlanRun, StepId, chart_review, dead_letters, fallback, gitops, guard,
+    kept_secrets, outdated, ownership, run,
 };
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -62,6 +62,7 @@ impl Context {
         if is_main || plan.impact() > Impact::Additive || plan.other_profile().is_some() {
             self.announce(plan);
         }
+        gitops::require_statement(self, plan)?;
         if require_consent(self, plan)? == Consent::Prompted
             && let Some(plan_again) = plan_again
         {
@@ -183,6 +184,7 @@ impl Context {
 
         let mut plan = ownership::protect_others(self, &plan)?;
         plan.suspend_controllers();
+        gitops::check(self, &mut plan)?;
         if let Some(timeout) = self.globals.timeout {
             plan.request_timeout(timeout);
         }

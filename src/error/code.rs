@@ -133,6 +133,7 @@ error_codes! {
     DistOpen = "DIST-OPEN",
     Certificate = "CERTIFICATE",
     Generated = "GENERATED",
+    GitOps = "GITOPS",
     NotInstalled = "NOT-INSTALLED",
     ScaledToZero = "SCALED-TO-ZERO",
     Recovery = "RECOVERY",

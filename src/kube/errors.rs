@@ -146,6 +146,8 @@ enum Cause {
     NamespaceTerminating,
     /// A quota or admission policy rejected the object. This can also be reported as `forbidden`.
     Admission,
+    /// The object fails validation. If an immutable field changed, the reason is `Forbidden`.
+    Invalid,
     /// The API server can't reach a node's kubelet or is rejected by it, which breaks `exec` and
     /// `logs`.
     Kubelet,
@@ -165,7 +167,7 @@ enum Cause {
 
 /// The lowercase phrases that identify each cause. Order matters, because an error can also contain
 /// phrases from a later entry.
-const MARKERS: [(Cause, &[&str]); 13] = [
+const MARKERS: [(Cause, &[&str]); 14] = [
     (Cause::Sandboxed, &["/mqctl-kubeconfig: no such file", "/mqctl.sock: bind: "]),
     (Cause::HelmBusy, &["another operation (install/upgrade/rollback) is in progress"]),
     (
@@ -222,6 +224,7 @@ const MARKERS: [(Cause, &[&str]); 13] = [
         Cause::Login,
         &["unauthorized", "must be logged in", "asked for the client to provide credentials"],
     ),
+    (Cause::Invalid, &[" is invalid: "]),
     (Cause::Forbidden, &["is forbidden", "forbidden:"]),
     (Cause::NoContext, &["localhost:8080"]),
     (Cause::Context, &["no context exists", "context was not found"]),
@@ -289,6 +292,7 @@ impl Cause {
             Self::HelmBusy
             | Self::NamespaceTerminating
             | Self::Admission
+            | Self::Invalid
             | Self::Forbidden
             | Self::Context
             | Self::NoContext
@@ -309,7 +313,7 @@ impl Cause {
             | Self::Unreachable
             | Self::Sandboxed
             | Self::TooOld => ErrorKind::Unreachable,
-            Self::Other => ErrorKind::Failed,
+            Self::Invalid | Self::Other => ErrorKind::Failed,
         }
     }
 
@@ -366,7 +370,16 @@ impl Cause {
                 "mqctl requires at least Helm 3.8 and kubectl 1.22; check with: ",
                 mqctl!["version"].offline()
             ]),
-            Self::Other => failure,
+            // This is how kubectl words it. mqctl only applies the immutable fields of a StatefulSet
+            // that it has just deleted.
+            Self::Invalid
+                if stderr.contains("The StatefulSet ") && stderr.contains("Forbidden") =>
+            {
+                let hint = "if Argo CD or Flux has just recreated the StatefulSet, pause it and \
+                     run the same command again";
+                failure.hint(hint).code(ErrorCode::Immutable)
+            }
+            Self::Invalid | Self::Other => failure,
         }
     }
 }

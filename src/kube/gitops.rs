@@ -1,16 +1,18 @@
-//! Suspends and resumes the Argo CD or Flux object that syncs a release from Git.
+//! The Argo CD or Flux object that syncs a release from Git: the marks that it leaves, and how to
+//! suspend it.
 //!
-//! Sources: Argo CD documentation, Resource Tracking and Skip Application Reconcile; Flux
-//! documentation, Kustomization and `HelmRelease`, "Suspend".
+//! Sources: Argo CD documentation, Resource Tracking, Skip Application Reconcile and Sync Options;
+//! Flux documentation, Kustomization and `HelmRelease`, "Suspend" and "Prune".
 
 use std::fmt;
 
 use serde_json::{Value, json};
 
 use super::kubectl;
-use super::objects::{self, annotation};
+use super::objects::{Metadata, annotation};
 use super::op::Op;
-use super::target::Target;
+use super::target::{INSTANCE, Target};
+use crate::system::dns_names::is_dns_name;
 use crate::system::process::CommandSpec;
 use crate::text::Command;
 
@@ -19,11 +21,22 @@ const SKIP_RECONCILE: &str = "argocd.argoproj.io/skip-reconcile";
 /// mqctl only resumes objects where this annotation matches its namespace and release.
 const SUSPENDED_FOR: &str = "mqctl/suspended-for";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The annotations that suspend an Application. An `ApplicationSet` has to be told to keep them.
+pub(crate) const SUSPENSION: [&str; 2] = [SKIP_RECONCILE, SUSPENDED_FOR];
+
+/// Keeps both tools from deleting an object. Without their StatefulSet, claims and pods look like
+/// an Application's leftovers to Argo CD 2, because they have its label and no owner.
+pub(crate) const NEVER_PRUNE: [&str; 3] = [
+    "argocd.argoproj.io/sync-options=Prune=false,Delete=false",
+    "argocd.argoproj.io/compare-options=IgnoreExtraneous",
+    "kustomize.toolkit.fluxcd.io/prune=disabled",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::VariantArray)]
 pub enum SyncKind {
-    Application,
-    Kustomization,
     HelmRelease,
+    Kustomization,
+    Application,
 }
 
 impl SyncKind {
@@ -34,92 +47,140 @@ impl SyncKind {
             Self::HelmRelease => "helmreleases.helm.toolkit.fluxcd.io",
         }
     }
+
+    pub(crate) fn field_manager(self) -> &'static str {
+        match self {
+            Self::Application => "argocd-controller",
+            Self::Kustomization => "kustomize-controller",
+            Self::HelmRelease => "helm-controller",
+        }
+    }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SyncState {
-    /// It will revert changes or apply the next commit.
-    Active,
-    SuspendedByMqctl,
-    /// Someone else suspended it, or it's only synced manually.
-    Inactive,
-    /// It's in another cluster, the user isn't allowed to read or change it, or it doesn't list the
-    /// release.
-    OutOfReach,
-}
-
+/// An Application, a Kustomization or a `HelmRelease`. It may be in another cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GitSync {
+pub struct SyncObject {
     pub kind: SyncKind,
+    /// The tool's usual namespace, unless the mark or the object itself gives one.
     pub namespace: String,
-    pub name: String,
-    pub state: SyncState,
+    pub name: Option<String>,
 }
 
-impl GitSync {
-    pub fn read(kind: SyncKind, object: &Value, target: &Target) -> Self {
-        let (is_automatic, is_suspended) = if kind == SyncKind::Application {
+impl SyncObject {
+    /// The object of this kind that has left its mark on `metadata`, if any. Anyone in the
+    /// namespace can forge a mark, so it only says where to look.
+    pub(crate) fn marked_on(metadata: &Metadata, kind: SyncKind) -> Option<Self> {
+        let flux_label = |group, key| metadata.label(&format!("{group}.toolkit.fluxcd.io/{key}"));
+        let flux_labels = |group| (flux_label(group, "namespace"), flux_label(group, "name"));
+        let is_applied = metadata.managed_fields.has_manager(|manager| match kind {
+            // Older versions go by the name of their binary.
+            SyncKind::Application => manager.starts_with("argocd"),
+            SyncKind::Kustomization | SyncKind::HelmRelease => manager == kind.field_manager(),
+        });
+
+        let ((namespace, name), usual_namespace) = match kind {
+            SyncKind::HelmRelease => (flux_labels("helm"), "flux-system"),
+            SyncKind::Kustomization => (flux_labels("kustomize"), "flux-system"),
+            SyncKind::Application => (tracked_application(metadata, is_applied), "argocd"),
+        };
+
+        let [valid_namespace, valid_name] =
+            [namespace, name].map(|word| word.filter(|word| is_dns_name(word)));
+        (is_applied || name.is_some()).then(|| Self {
+            kind,
+            namespace: valid_namespace.unwrap_or(usual_namespace).to_owned(),
+            name: valid_name.map(str::to_owned),
+        })
+    }
+
+    /// Such as `applications.argoproj.io/shop`.
+    pub(crate) fn subject(&self) -> String {
+        format!("{}/{}", self.kind.resource(), self.name.as_deref().unwrap_or("NAME"))
+    }
+
+    pub fn set_suspended(&self, target: &Target, is_suspended: bool) -> Op {
+        Op::unchecked(self.call(target, is_suspended, &[]))
+    }
+
+    /// Succeeds if the user is allowed to suspend and resume it.
+    pub fn try_suspension(&self, target: &Target) -> CommandSpec {
+        self.call(target, true, &["--dry-run=server"])
+    }
+
+    /// Uses our own field manager, because a Kustomization that created this object would remove
+    /// fields owned by `kubectl`.
+    fn call(&self, target: &Target, is_suspended: bool, flags: &[&str]) -> CommandSpec {
+        let mut patch = self.patch(is_suspended);
+        patch["metadata"]["annotations"][SUSPENDED_FOR] =
+            json!(is_suspended.then(|| owner(target)));
+
+        let (subject, patch) = (self.subject(), patch.to_string());
+        let args =
+            ["patch", &subject, "--field-manager", "mqctl", "--type", "merge", "--patch", &patch];
+        let target = Target { namespace: self.namespace.clone(), ..target.clone() };
+        kubectl::call(&target, &[&args, flags].concat())
+    }
+
+    /// The command that suspends or resumes it by hand. It names no kube context, because it may be
+    /// for somebody else to run, or for another cluster.
+    pub(crate) fn command(&self, is_suspended: bool) -> Command {
+        let mut patch = self.patch(is_suspended);
+        if !is_suspended {
+            patch["metadata"]["annotations"][SUSPENDED_FOR] = Value::Null;
+        }
+
+        Command::new(["kubectl", "--namespace", &self.namespace, "patch", &self.subject()]).args([
+            "--field-manager",
+            "mqctl",
+            "--type",
+            "merge",
+            "--patch",
+            &patch.to_string(),
+        ])
+    }
+
+    fn patch(&self, is_suspended: bool) -> Value {
+        if self.kind == SyncKind::Application {
+            json!({"metadata": {"annotations": {SKIP_RECONCILE: is_suspended.then_some("true")}}})
+        } else {
+            json!({"spec": {"suspend": is_suspended.then_some(true)}})
+        }
+    }
+
+    /// Interprets the object as the API server returns it.
+    pub(crate) fn state(&self, object: &Value, target: &Target) -> SyncState {
+        let (is_automatic, is_suspended) = if self.kind == SyncKind::Application {
             let automated = &object["spec"]["syncPolicy"]["automated"];
+            let is_syncing = object["operation"].is_object();
             let is_automatic = automated.is_object() && automated["enabled"] != false;
-            (is_automatic, annotation(object, SKIP_RECONCILE) == Some("true"))
+            (is_automatic || is_syncing, annotation(object, SKIP_RECONCILE) == Some("true"))
         } else {
             (true, object["spec"]["suspend"] == true)
         };
 
-        let state = match (is_automatic, is_suspended) {
-            (_, true) if annotation(object, SUSPENDED_FOR) == Some(&owner(target)) => {
-                SyncState::SuspendedByMqctl
-            }
-            (true, false) => SyncState::Active,
-            _ => SyncState::Inactive,
-        };
-        let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default().to_owned();
-        Self { kind, namespace, name: objects::name(object).to_owned(), state }
-    }
-
-    /// Whether a plan that stops all brokers leaves it suspended.
-    pub(crate) fn stays_suspended(&self) -> bool {
-        matches!(self.state, SyncState::Active | SyncState::SuspendedByMqctl)
-    }
-
-    pub fn set_suspended(&self, target: &Target, is_suspended: bool) -> Op {
-        Op::unchecked(self.patch(target, is_suspended, &[], kubectl::call))
-    }
-
-    /// Succeeds if the user is allowed to suspend it.
-    pub fn try_suspension(&self, target: &Target) -> CommandSpec {
-        self.patch(target, true, &["--dry-run=server"], kubectl::call)
-    }
-
-    pub(crate) fn resume_command(&self, target: &Target) -> Command {
-        self.patch(target, false, &[], Target::kubectl)
-    }
-
-    /// `kubectl` turns the arguments into a call, or into a command to paste.
-    fn patch<T>(
-        &self,
-        target: &Target,
-        is_suspended: bool,
-        flags: &[&str],
-        kubectl: fn(&Target, &[&str]) -> T,
-    ) -> T {
-        let owner = is_suspended.then(|| owner(target));
-        let mut patch = json!({"metadata": {"annotations": {SUSPENDED_FOR: owner}}});
-        if self.kind == SyncKind::Application {
-            patch["metadata"]["annotations"][SKIP_RECONCILE] =
-                json!(is_suspended.then_some("true"));
+        if is_suspended && annotation(object, SUSPENDED_FOR) == Some(&owner(target)) {
+            SyncState::SuspendedByMqctl
+        } else if is_automatic && !is_suspended {
+            SyncState::Active
         } else {
-            patch["spec"] = json!({"suspend": is_suspended.then_some(true)});
+            SyncState::Paused
         }
+    }
+}
 
-        // Use our own field manager, because a Kustomization that created this object would remove
-        // fields owned by `kubectl`.
-        let object = format!("{}/{}", self.kind.resource(), self.name);
-        let patch = patch.to_string();
-        let args =
-            ["patch", &object, "--field-manager", "mqctl", "--type", "merge", "--patch", &patch];
-        let target = Target { namespace: self.namespace.clone(), ..target.clone() };
-        kubectl(&target, &[&args, flags].concat())
+/// The Application's namespace and name. Before version 3, Argo CD only set the label that most
+/// charts set anyway, so that one counts only if Argo CD `is_applier`.
+fn tracked_application(metadata: &Metadata, is_applier: bool) -> (Option<&str>, Option<&str>) {
+    let tracking_id = metadata.annotation("argocd.argoproj.io/tracking-id");
+    let name = tracking_id
+        .and_then(|id| id.split(':').next())
+        .or(metadata.label("argocd.argoproj.io/instance"))
+        .or(metadata.label(INSTANCE).filter(|_| is_applier));
+
+    // An Application outside Argo CD's own namespace is tracked as `NAMESPACE_NAME`.
+    match name.and_then(|name| name.split_once('_')) {
+        Some((namespace, name)) => (Some(namespace), Some(name)),
+        None => (None, name),
     }
 }
 
@@ -127,9 +188,31 @@ fn owner(target: &Target) -> String {
     format!("{}/{}", target.namespace, target.release)
 }
 
-impl fmt::Display for GitSync {
+impl fmt::Display for SyncObject {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let tool = if self.kind == SyncKind::Application { "Argo CD" } else { "Flux" };
-        write!(formatter, "{tool} {:?} `{}`", self.kind, self.name.escape_debug())
+        match &self.name {
+            Some(name) => write!(formatter, "{tool} {:?} `{name}`", self.kind),
+            None => write!(formatter, "the release's {tool} {:?}", self.kind),
+        }
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncState {
+    /// It will revert changes or apply the next commit.
+    Active,
+    /// Someone else suspended it, or it's only synced manually.
+    Paused,
+    SuspendedByMqctl,
+    /// It's in another cluster, the user isn't allowed to read it, or it doesn't list the release.
+    Unknown,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GitSync {
+    pub object: SyncObject,
+    pub state: SyncState,
+    /// Whether mqctl can suspend it if it's active, or resume it if mqctl suspended it.
+    pub is_within_reach: bool,
 }

@@ -175,13 +175,13 @@ pub(super) fn apply_as(manager: &str, target: &Target, manifest: Vec<StdinPart>)
     call(target, &[&FORCED_APPLY[..], &flags].concat()).with_stdin(manifest)
 }
 
-/// Makes Helm the manager of every field in these objects, so that the next `helm upgrade` doesn't
-/// hit a conflict. `manifest` is a single object or a List, as JSON.
-pub fn reclaim_fields(target: &Target, manifest: String) -> Op {
+/// Hands every field in these objects to `manager`, so that its next apply doesn't hit a conflict.
+/// `manifest` is a single object or a List, as JSON.
+pub fn reclaim_fields(manager: &str, target: &Target, manifest: String) -> Op {
     let objects = objects_in(serde_json::from_str(&manifest).unwrap_or_default());
     let kinds: Vec<Kind> = objects.iter().filter_map(Kind::of).collect();
 
-    let args = [&FORCED_APPLY[..], &["--field-manager", "helm", "--filename", "-"]].concat();
+    let args = [&FORCED_APPLY[..], &["--field-manager", manager, "--filename", "-"]].concat();
     let apply = call(target, &args).with_stdin(vec![StdinPart::Text(manifest)]);
     Op::on_objects(apply, &["create", "patch"], &kinds)
 }
@@ -284,10 +284,16 @@ pub fn withdraw_full_stop(target: &Target) -> Op {
     annotate_pods(target, &[&format!("{STOPPING}-")])
 }
 
-pub(super) fn annotate_pods(target: &Target, change: &[&str]) -> Op {
+pub(crate) fn annotate_pods(target: &Target, change: &[&str]) -> Op {
     let selector = target.pod_selector();
     let args = [&["annotate", "pods", "--selector", &selector], change].concat();
     patching(Kind::Pod, call(target, &args))
+}
+
+/// Each annotation is `KEY=VALUE`.
+pub(crate) fn annotate_claims(target: &Target, claims: &[&str], annotations: &[&str]) -> Op {
+    let args = [&["annotate", "persistentvolumeclaim"], claims, &["--overwrite"], annotations];
+    patching(Kind::PersistentVolumeClaim, call(target, &args.concat()))
 }
 
 /// Records on mqctl's Secret which image tag has booted on the volumes.

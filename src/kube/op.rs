@@ -42,13 +42,16 @@ pub enum Needs {
     AllObjectsOfChart,
 }
 
-/// An effect that calls for extra steps, because the operator would undo it or Helm runs hooks
+/// An effect that calls for extra steps, because a controller would undo it or Helm runs hooks
 /// around it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Neither the operator nor a Helm hook reacts to the operation.
     Isolated,
     ChangesStatefulSet,
+    DeletesStatefulSet,
+    /// Undoes a stop or a deletion of the StatefulSet, which any controller would do too.
+    StartsBrokers,
     StopsLastBroker,
     /// Holds brokers back beyond the end of the plan, so controllers have to stay suspended.
     HoldsBrokers,
@@ -242,11 +245,23 @@ impl Effect {
             Self::Deploys { release }
             | Self::RollsBack { release, .. }
             | Self::Uninstalls { release } => Some(release),
-            Self::Isolated
-            | Self::ChangesStatefulSet
+            _ => None,
+        }
+    }
+
+    /// Whether it changes the StatefulSet or holds its pods back, other than by deploying a chart.
+    pub(crate) fn involves_stateful_set(&self) -> bool {
+        match self {
+            Self::ChangesStatefulSet
+            | Self::DeletesStatefulSet
+            | Self::StartsBrokers
             | Self::StopsLastBroker
             | Self::HoldsBrokers
-            | Self::RecreatesClaim => None,
+            | Self::Uninstalls { .. } => true,
+            Self::Isolated
+            | Self::RecreatesClaim
+            | Self::Deploys { .. }
+            | Self::RollsBack { .. } => false,
         }
     }
 }

@@ -126,3 +126,16 @@ pub(super) fn require_supported_version(state: &ClusterState) -> Result<(), Fail
          chart version, the Erlang cookie and the password";
     Err(refusal(ErrorCode::VersionStep, &message).hint(hint))
 }
+
+/// The error for a command that needs a Helm release, if there's none because Argo CD or Flux
+/// deploys the objects.
+pub(crate) fn deployed_from_git(state: &ClusterState, profile: &str) -> Option<Failure> {
+    let sync = state.sync_marks().pop().filter(|_| state.release.is_missing())?;
+    let failure = refusal(ErrorCode::Ownership, &format!("{sync} deploys `{profile}`"))
+        .hint(mqctl!["export", profile, "values"].comment("prints the values to commit"))
+        .hint(
+            mqctl!["install", profile, "--without-chart"]
+                .comment("applies the rest of the profile"),
+        );
+    Some(failure)
+}

@@ -34,6 +34,9 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["create", ..] => create(cluster, call),
         ["apply", ..] => apply(cluster, call),
         ["annotate", words @ ..] => annotate(cluster, words),
+        ["patch", object, ..] if object.contains(".io/") => {
+            patch_custom_resource(cluster, call, object)
+        }
         ["patch", kind, names @ ..] => patch(cluster, call, kind, names),
         ["scale", _, set, _, replicas, ..] => scale(cluster, set, replicas.parse().unwrap()),
 
@@ -114,6 +117,7 @@ fn create(cluster: &Cluster, call: &Call) -> Reply {
 
         match object.kind.as_str() {
             "SelfSubjectAccessReview" => object.status = json!({"allowed": true}),
+            "Pod" if object.spec["subdomain"].is_string() => cluster.start_all_brokers(),
             "Pod" => run_helper_pod(cluster, object.clone()),
             "Lease" | "ConfigMap" => {
                 object.metadata.resource_version = Some("1".to_owned());
@@ -131,7 +135,9 @@ fn apply(cluster: &Cluster, call: &Call) -> Reply {
     let manager = call.value_of("--field-manager").unwrap_or_default();
     for object in Object::all_in(call.input()) {
         match (manager, object.kind.as_str()) {
-            ("helm", "StatefulSet") => start_stateful_set(cluster, object),
+            ("helm" | "argocd-controller" | "kustomize-controller", "StatefulSet") => {
+                start_stateful_set(cluster, object)
+            }
             ("helm", _) => take_over_for_helm(cluster, &object),
             (_, "Pod") => run_helper_pod(cluster, object),
             (_, "Service") if object.spec["clusterIP"] != "None" => expose(cluster, object),
@@ -251,6 +257,22 @@ fn label(cluster: &Cluster, object: &str, labels: &[&str]) -> Reply {
             }
         });
     }
+    Reply::default()
+}
+
+/// Suspends or resumes an Argo CD or Flux object, such as `applications.argoproj.io/shop`.
+fn patch_custom_resource(cluster: &Cluster, call: &Call, object: &str) -> Reply {
+    let file = object.replace('/', ".");
+    let patch: Value = serde_json::from_str(call.value_of("--patch").unwrap()).unwrap();
+
+    let mut object = cluster.json(&file).unwrap();
+    for (key, value) in patch["metadata"]["annotations"].as_object().into_iter().flatten() {
+        object["metadata"]["annotations"][key] = value.clone();
+    }
+    if let Some(suspend) = patch["spec"].get("suspend") {
+        object["spec"]["suspend"] = suspend.clone();
+    }
+    cluster.write(&file, &object.to_string());
     Reply::default()
 }
 

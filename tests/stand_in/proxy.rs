@@ -12,8 +12,9 @@ use crate::cluster::Cluster;
 use crate::{Call, Reply};
 
 /// The kinds that mqctl has to look up, by API group.
-const DISCOVERABLE: [(&str, &str); 6] = [
+const DISCOVERABLE: [(&str, &str); 7] = [
     ("argoproj.io", "Application"),
+    ("argoproj.io", "ApplicationSet"),
     ("helm.toolkit.fluxcd.io", "HelmRelease"),
     ("kustomize.toolkit.fluxcd.io", "Kustomization"),
     ("rabbitmq.com", "RabbitmqCluster"),

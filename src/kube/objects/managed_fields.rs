@@ -35,6 +35,10 @@ impl ManagedFields {
         self.managers(path).any(|manager| !DEPLOYERS.contains(&manager))
     }
 
+    pub(crate) fn has_manager(&self, matches: impl Fn(&str) -> bool) -> bool {
+        self.0.iter().any(|entry| matches(&entry.manager))
+    }
+
     fn managers(&self, path: &str) -> impl Iterator<Item = &str> {
         let entries = self.0.iter().filter(move |entry| entry.fields_v1.pointer(path).is_some());
         entries.map(|entry| entry.manager.as_str())

@@ -1,103 +1,113 @@
-//! Detects whether Argo CD or Flux would revert a change to the StatefulSet.
+//! Finds out whether Argo CD or Flux manages a release, and whether it's paused.
 //!
-//! Anyone in the namespace can set the labels that point to these tools, so they only say where to
-//! look. mqctl suspends an object only if that object confirms that it manages the release.
+//! The release's objects answer the first question, because the controller may run in another
+//! cluster. Only the controller's own object answers the second, and only if it confirms that it
+//! manages the release. Otherwise a forged label could make mqctl suspend somebody else's.
 
 use anyhow::Result;
 use serde_json::Value;
+use strum::VariantArray as _;
 
-use crate::kube::gitops::{GitSync, SyncKind, SyncState};
+use crate::kube::gitops::{GitSync, SyncKind, SyncObject, SyncState};
 use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, Metadata, rabbitmq_cluster};
-use crate::kube::target::{INSTANCE, Origin, Target};
+use crate::kube::target::Target;
 use crate::kube::tools::Tools;
+use crate::live::ownership;
 use crate::live::state::ClusterState;
-use crate::system::dns_names::is_dns_name;
 
-/// The object that Argo CD or Flux would apply.
-struct Applied {
-    kind: String,
-    metadata: Metadata,
+impl ClusterState {
+    /// The Argo CD and Flux objects that have left their mark on the release. There's only more
+    /// than one while a team moves from one tool to the other.
+    pub(crate) fn sync_marks(&self) -> Vec<SyncObject> {
+        let Some((_, applied)) = self.applied_object() else { return Vec::new() };
+
+        // A StatefulSet loses its field managers when it's deleted, but the Service still has them.
+        let is_from_helm = applied.annotation(ownership::RELEASE).is_some();
+        let service = self.client_service.as_ref().filter(|_| !is_from_helm);
+
+        let mark = |kind: &SyncKind| {
+            SyncObject::marked_on(&applied, *kind)
+                .or_else(|| SyncObject::marked_on(&service?.metadata, *kind))
+        };
+        SyncKind::VARIANTS.iter().filter_map(mark).collect()
+    }
+
+    /// The kind and metadata of the RabbitmqCluster or the workload, which an operation may have
+    /// temporarily deleted.
+    fn applied_object(&self) -> Option<(String, Metadata)> {
+        if let Some(cluster) = &self.rabbitmq_cluster {
+            return Some((rabbitmq_cluster::KIND.to_owned(), cluster.metadata.clone()));
+        }
+
+        let manifest = self.manifest()?;
+        let mut metadata = objects::read::<StatefulSet>(&manifest).ok()?.metadata;
+        if let Some(set) = &self.stateful_set {
+            metadata.managed_fields = set.managed_fields.clone();
+        }
+        Some((objects::kind(&manifest).to_owned(), metadata))
+    }
 }
 
-/// Makes no API calls unless the release's labels or annotations point to one of these tools.
-pub(super) fn fetch(
-    tools: &Tools,
-    target: &Target,
-    state: &ClusterState,
-) -> Result<Option<GitSync>> {
-    let Some(applied) = applied_object(state) else { return Ok(None) };
-    let mut sync = match find_flux(tools, target, &applied)? {
-        Some(sync) => Some(sync),
-        None => find_argo(tools, target, &applied)?,
+/// Makes no API calls unless one of the tools has left its mark.
+pub(super) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Result<Vec<GitSync>> {
+    let Some((kind, Metadata { name, .. })) = state.applied_object() else { return Ok(Vec::new()) };
+    let manages_release = |sync_kind, object: &Value| match sync_kind {
+        SyncKind::Application => has_applied(object, target, &kind, &name),
+        _ => flux_manages(sync_kind, object, target, &kind, &name),
     };
 
-    if let Some(sync) = &mut sync
-        && sync.state == SyncState::Active
-        && !tools.run(&sync.try_suspension(target))?.success()
-    {
-        sync.state = SyncState::OutOfReach;
-    }
-    Ok(sync)
-}
-
-/// The Argo CD or Flux object that the release's labels point to, such as ``Flux HelmRelease `mq`
-/// ``. It's unverified, so use it only for advice.
-pub(crate) fn named_by_labels(state: &ClusterState) -> Option<String> {
-    let metadata = &applied_object(state)?.metadata;
-    let candidates = [
-        (SyncKind::HelmRelease, metadata.label("helm.toolkit.fluxcd.io/name")),
-        (SyncKind::Kustomization, metadata.label("kustomize.toolkit.fluxcd.io/name")),
-        (SyncKind::Application, tracked_application(metadata)),
-    ];
-    candidates.into_iter().find_map(|(kind, name)| Some(out_of_reach(kind, name?).to_string()))
-}
-
-fn tracked_application(metadata: &Metadata) -> Option<&str> {
-    let tracking_id = metadata.annotation("argocd.argoproj.io/tracking-id");
-    tracking_id
-        .and_then(|id| id.split(':').next())
-        .or(metadata.label("argocd.argoproj.io/instance"))
-}
-
-/// The RabbitmqCluster or the StatefulSet, which an operation may have temporarily deleted.
-fn applied_object(state: &ClusterState) -> Option<Applied> {
-    if let Some(cluster) = &state.rabbitmq_cluster {
-        let kind = rabbitmq_cluster::KIND.to_owned();
-        return Some(Applied { kind, metadata: cluster.metadata.clone() });
-    }
-
-    let manifest = state.manifest()?;
-    let metadata = objects::read::<StatefulSet>(&manifest).ok()?.metadata;
-    Some(Applied { kind: objects::kind(&manifest).to_owned(), metadata })
-}
-
-fn find_flux(tools: &Tools, target: &Target, applied: &Applied) -> Result<Option<GitSync>> {
-    for (kind, group) in [(SyncKind::HelmRelease, "helm"), (SyncKind::Kustomization, "kustomize")] {
-        let label = |key| {
-            let value = applied.metadata.label(&format!("{group}.toolkit.fluxcd.io/{key}"));
-            value.filter(|value| is_dns_name(value))
-        };
-        let (Some(name), Some(namespace)) = (label("name"), label("namespace")) else { continue };
-
-        let in_namespace = Target { namespace: namespace.to_owned(), ..target.clone() };
-        let get = kubectl::get(&in_namespace, &[format!("{}/{name}", kind.resource())]);
-        let Some(object) = tools.read(&get).permitted()?.pop() else {
-            return Ok(Some(out_of_reach(kind, name)));
-        };
-
+    let mut syncs = Vec::new();
+    for mut object in state.sync_marks() {
         // mqctl must be able to resume whatever it suspended for this release.
-        let sync = GitSync::read(kind, &object, target);
-        let is_proven = sync.state == SyncState::SuspendedByMqctl
-            || flux_manages(kind, &object, target, applied);
-        return Ok(Some(if is_proven { sync } else { out_of_reach(kind, name) }));
+        let mut found = candidates(tools, target, &object);
+        found.retain(|it| {
+            manages_release(object.kind, it)
+                || object.state(it, target) == SyncState::SuspendedByMqctl
+        });
+
+        let mut state = SyncState::Unknown;
+        if let [only] = &found[..] {
+            state = object.state(only, target);
+            only["metadata"]["namespace"].as_str().unwrap_or("").clone_into(&mut object.namespace);
+        }
+
+        let is_within_reach = matches!(state, SyncState::Active | SyncState::SuspendedByMqctl)
+            && tools.run(&object.try_suspension(target))?.success();
+        syncs.push(GitSync { object, state, is_within_reach });
     }
-    Ok(None)
+    Ok(syncs)
+}
+
+/// The objects that the user can see, and that the mark may refer to.
+fn candidates(tools: &Tools, target: &Target, mark: &SyncObject) -> Vec<Value> {
+    let Some(name) = &mark.name else { return Vec::new() };
+
+    // Argo CD's marks don't say which namespace it's installed in.
+    if mark.kind == SyncKind::Application {
+        let list = kubectl::list_all(target, mark.kind.resource()).in_namespace(None);
+        let listed = tools.read(&list.with_fields(&format!("metadata.name={name}")));
+        if let Ok(applications) = listed.require() {
+            return applications;
+        }
+    }
+
+    let get = kubectl::get(target, &[mark.subject()]).in_namespace(Some(&mark.namespace));
+    tools.read(&get).visible()
+}
+
+fn has_applied(application: &Value, target: &Target, kind: &str, name: &str) -> bool {
+    let mut resources = application["status"]["resources"].as_array().into_iter().flatten();
+    resources.any(|resource| {
+        resource["name"] == name
+            && resource["namespace"] == target.namespace
+            && resource["kind"].as_str().is_none_or(|listed| listed == kind)
+    })
 }
 
 /// Source: Flux documentation, Kustomization, "Inventory".
-fn flux_manages(kind: SyncKind, object: &Value, target: &Target, applied: &Applied) -> bool {
+fn flux_manages(sync: SyncKind, object: &Value, target: &Target, kind: &str, name: &str) -> bool {
     let is_for_another_cluster = object["spec"]["kubeConfig"].is_object();
     if is_for_another_cluster {
         return false;
@@ -105,11 +115,11 @@ fn flux_manages(kind: SyncKind, object: &Value, target: &Target, applied: &Appli
 
     // Only recent versions of Flux keep an inventory for a HelmRelease.
     let Some(entries) = object["status"]["inventory"]["entries"].as_array() else {
-        return kind == SyncKind::HelmRelease && installs_release(object, target);
+        return sync == SyncKind::HelmRelease && installs_release(object, target);
     };
 
-    let group = if applied.kind == rabbitmq_cluster::KIND { "rabbitmq.com" } else { "apps" };
-    let id = format!("{}_{}_{group}_{}", target.namespace, applied.metadata.name, applied.kind);
+    let group = if kind == rabbitmq_cluster::KIND { "rabbitmq.com" } else { "apps" };
+    let id = format!("{}_{name}_{group}_{kind}", target.namespace);
     entries.iter().any(|entry| entry["id"] == id)
 }
 
@@ -126,37 +136,4 @@ fn installs_release(object: &Value, target: &Target) -> bool {
         (None, None) => objects::name(object).to_owned(),
     };
     namespace == Some(&target.namespace) && name == target.release
-}
-
-/// Before version 3, Argo CD marked its objects only with the label that most charts set anyway.
-fn find_argo(tools: &Tools, target: &Target, applied: &Applied) -> Result<Option<GitSync>> {
-    let kind = SyncKind::Application;
-    let metadata = &applied.metadata;
-    let certain = tracked_application(metadata);
-    let possible = if target.origin == Origin::Objects { metadata.label(INSTANCE) } else { None };
-    let Some(name) = certain.or(possible) else { return Ok(None) };
-
-    let is_applied_object = |resource: &Value| {
-        resource["name"] == metadata.name
-            && resource["namespace"] == target.namespace
-            && resource["kind"].as_str().is_none_or(|kind| kind == applied.kind)
-    };
-
-    // An Application outside Argo CD's namespace is tracked as `NAMESPACE_NAME`.
-    let has_applied_it = |application: &&Value| {
-        let mut resources = application["status"]["resources"].as_array().into_iter().flatten();
-        name.rsplit('_').next() == Some(objects::name(application))
-            && resources.any(is_applied_object)
-    };
-    let list = kubectl::list_all(target, kind.resource()).in_namespace(None);
-    let applications = tools.read(&list).permitted()?;
-
-    Ok(match applications.iter().find(has_applied_it) {
-        Some(application) => Some(GitSync::read(kind, application, target)),
-        None => certain.map(|name| out_of_reach(kind, name)),
-    })
-}
-
-fn out_of_reach(kind: SyncKind, name: &str) -> GitSync {
-    GitSync { kind, namespace: String::new(), name: name.to_owned(), state: SyncState::OutOfReach }
 }

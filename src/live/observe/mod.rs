@@ -22,7 +22,7 @@ pub(crate) use query::{StateQuery, StateReads};
 pub(crate) use volume_nodes::fetch_volume_nodes;
 
 pub(crate) mod events;
-pub(crate) mod git_sync;
+mod git_sync;
 pub(crate) mod permissions;
 mod preconditions;
 mod query;
@@ -51,7 +51,7 @@ impl Live {
         }
 
         // These only make API calls in the rare states where they matter.
-        live.git_sync = git_sync::fetch(tools, &desired.target, &live)?;
+        live.git_syncs = git_sync::fetch(tools, &desired.target, &live)?;
         live.rollback_may_scale = rollback_may_scale(tools, &live)?;
         match former_claims(tools, &live)? {
             Some(claims) => live.former_claims = claims,
@@ -119,7 +119,7 @@ fn former_claims(tools: &Tools, live: &Live) -> Result<Option<Vec<String>>> {
 
     let is_own = |claim: &str| match profile.chart.external() {
         // An external chart's values can rename its volume claim template.
-        Some(_) => claim.match_indices('-').any(|(at, _)| names.is_broker_pod(&claim[at + 1..])),
+        Some(_) => names.is_any_broker_volume(claim),
         None => names.is_broker_volume(claim, names.claim_template()),
     };
     let mut former = volume_claim::of_release(&claims, &target.release);

@@ -135,8 +135,9 @@ pub struct ClusterState {
     pub are_former_claims_hidden: bool,
     /// The StatefulSet's name in the deployed release, if the profile has a different one.
     pub renamed_from: Option<String>,
-    /// The Argo CD or Flux object that would revert changes to the StatefulSet.
-    pub git_sync: Option<GitSync>,
+    /// The Argo CD or Flux objects that manage the release. `status` and `doctor` only need
+    /// [`Self::sync_marks`].
+    pub git_syncs: Vec<GitSync>,
 
     /// `Unknown` if the query skipped Helm, or if the call failed in `status` or `doctor`.
     pub release: Existence<HelmRelease>,

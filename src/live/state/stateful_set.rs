@@ -104,12 +104,5 @@ fn manifest(object: &Value) -> Value {
     if let Some(metadata) = manifest.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.retain(|key, _| !SET_BY_API_SERVER.contains(&key.as_str()));
     }
-
-    // Don't carry kubectl's last-applied configuration over to a recreated StatefulSet.
-    if let Some(annotations) =
-        manifest.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut)
-    {
-        annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
-    }
     manifest
 }

@@ -90,21 +90,16 @@ pub(super) fn orphan_pods(target: &Target) -> Op {
     let set = Kind::StatefulSet.named(&target.stateful_set);
 
     // After an interruption, only the revisions can prove that the saved copy is genuine.
-    kubectl::delete_any(target, &[set], &["--cascade=orphan"], Some(DELETION_LIMIT)).also_needing((
-        "list",
-        "apps",
-        "controllerrevisions",
-    ))
+    kubectl::delete_any(target, &[set], &["--cascade=orphan"], Some(DELETION_LIMIT))
+        .also_needing(("list", "apps", "controllerrevisions"))
+        .with_effect(Effect::DeletesStatefulSet)
 }
 
 /// Deletes the StatefulSet and everything it owns.
 pub(super) fn delete_stateful_set(target: &Target) -> Op {
-    kubectl::delete_any(
-        target,
-        &[Kind::StatefulSet.named(&target.stateful_set)],
-        &[],
-        Some(DELETION_LIMIT),
-    )
+    let set = Kind::StatefulSet.named(&target.stateful_set);
+    kubectl::delete_any(target, &[set], &[], Some(DELETION_LIMIT))
+        .with_effect(Effect::DeletesStatefulSet)
 }
 
 /// Checks whether the API server would delete the StatefulSet. It changes nothing.

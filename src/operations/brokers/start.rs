@@ -10,6 +10,7 @@ use crate::engine::{Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
+use crate::kube::op::Effect;
 use crate::kube::recovery::publish_not_ready_addresses;
 use crate::live::Live;
 use crate::live::refusals::{refusal, require_installed};
@@ -36,7 +37,7 @@ pub(crate) fn start(live: &Live) -> Result<Step, Failure> {
         _ => "one at a time",
     };
     let mut step = Step::changes(Verb::START, &brokers, order)
-        .run(scale(target, size))
+        .run(scale(target, size).with_effect(Effect::StartsBrokers))
         .done(format!("Scaled the StatefulSet to {brokers}"));
 
     if set.replicas == 0 {

@@ -10,7 +10,7 @@ use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::{Condition, Step, Task, wait};
 use crate::kube::kubectl::reclaim_fields;
-use crate::kube::op::Op;
+use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::{Journal, SavedStatefulSet};
@@ -54,7 +54,7 @@ pub(crate) fn remove(live: &Live, step: Step) -> Step {
 
 /// Undoes [`save_and_remove`], so that the missing pods start.
 pub(crate) fn restore(live: &Live, step: Step, manifest: &Value) -> Step {
-    drop_saved_copy(live, apply(live, step, manifest))
+    drop_saved_copy(live, step.run(applying(live, manifest).with_effect(Effect::StartsBrokers)))
 }
 
 /// Adds the action that deletes the saved copy, once a StatefulSet exists again.
@@ -69,9 +69,12 @@ pub(crate) fn recreate(live: &Live, step: Step, stuck: &[String], manifest: &Val
     apply(live, step, manifest)
 }
 
-/// Adds the action that creates or updates the StatefulSet. It uses the field manager `helm`, so
-/// that the next Helm upgrade finds no conflict.
+/// Adds the action that creates or updates the StatefulSet.
 pub(crate) fn apply(live: &Live, step: Step, manifest: &Value) -> Step {
+    step.run(applying(live, manifest))
+}
+
+fn applying(live: &Live, manifest: &Value) -> Op {
     let mut manifest = manifest.clone();
 
     // To Kubernetes, a StatefulSet that leaves brokers out has been scaled down. Retain their
@@ -86,7 +89,11 @@ pub(crate) fn apply(live: &Live, step: Step, manifest: &Value) -> Step {
         spec[RETENTION][guards::WHEN_SCALED] = json!("Retain");
     }
 
-    step.run(reclaim_fields(live.target(), manifest.to_string()))
+    // The fields have to belong to the tool that deploys the StatefulSet. Otherwise its next apply
+    // would conflict with them, or couldn't remove them.
+    let sync = live.git_syncs.first().filter(|_| !live.target().has_operator);
+    let manager = sync.map_or("helm", |sync| sync.object.kind.field_manager());
+    reclaim_fields(manager, live.target(), manifest.to_string())
 }
 
 /// Deletes all pods together, after [`apply`] has scaled the StatefulSet to zero. This is for

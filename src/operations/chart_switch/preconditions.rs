@@ -59,7 +59,7 @@ pub(crate) fn require_ready(context: &Context, live: &Live) -> Result<u64, Failu
         let reason = format!("PVC `{}` may be deleted along with its owner", claim.metadata.name);
         return refuse(ErrorCode::Retention, &reason);
     }
-    if live.git_sync.as_ref().is_some_and(|sync| sync.state != SyncState::Inactive) {
+    if live.git_syncs.iter().any(|sync| sync.state != SyncState::Paused) {
         return refuse(ErrorCode::Ownership, "Argo CD or Flux would bring the old chart back");
     }
     if !helm_records::are_in_secrets(context) {

@@ -15,7 +15,7 @@ use crate::engine::ExpectedHealth;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
-use crate::live::refusals::{refusal, require_started};
+use crate::live::refusals::{deployed_from_git, refusal, require_started};
 use crate::live::state::{BrokerPod, ClusterState, Existence, operator};
 use crate::profile::{Profile, Release};
 use crate::system::secret::SecretKind;
@@ -113,6 +113,10 @@ fn not_installed(request: &ChangeRequest<'_>) -> Option<Failure> {
     let ChangeRequest { release, state, .. } = *request;
     if request.operation == DeployCommand::Install || state.release.is_present() {
         return None;
+    }
+
+    if let Some(failure) = deployed_from_git(state, &release.profile.name) {
+        return Some(failure);
     }
 
     let namespace = &release.target.namespace;

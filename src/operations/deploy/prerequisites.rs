@@ -12,6 +12,7 @@ use crate::engine::{Plan, Step, Verb, kept_secrets};
 use crate::helm;
 use crate::helm::manifest_diff::{ChangeKind, object_name};
 use crate::live::ownership;
+use crate::live::refusals::deployed_from_git;
 use crate::live::state::{ClusterState, Existence};
 use crate::operations::{pending_release, rollback};
 
@@ -41,7 +42,9 @@ pub(super) fn adoption(
         Some(_) if request.opt_ins.adopt && adopt_objects::can_adopt(&conflicts) => {
             Ok(Some(adopt_objects::plan(release, state, command_name, &conflicts)))
         }
-        Some(refusal) => Err(refusal.into()),
+        Some(refusal) => {
+            Err(deployed_from_git(state, &release.profile.name).unwrap_or(refusal).into())
+        }
     }
 }
 

@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::engine::{Condition, Danger, Plan, Step, Verb, lease};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
+use crate::kube::gitops::SyncState;
 use crate::kube::kubectl;
 use crate::kube::objects::{Kind, ObjectName};
 use crate::kube::target::Target;
@@ -88,17 +89,21 @@ pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Re
 
     let has_brokers = state.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
     if has_brokers && state.needs_adoption() {
-        return Err(not_adopted(profile));
+        return Err(not_adopted(profile, state));
     }
     Ok(())
 }
 
-pub(crate) fn not_adopted(profile: &Profile) -> Failure {
+pub(crate) fn not_adopted(profile: &Profile, state: &ClusterState) -> Failure {
     let Profile { name, release, .. } = profile;
     let message = format!(
         "the StatefulSet for `{release}` is not part of a Helm release, so Helm cannot delete it"
     );
-    refusal(ErrorCode::NotInstalled, &message).hint(mqctl!["install", name, "--adopt-objects"])
+    let hint: Text = match state.sync_marks().pop() {
+        Some(sync) => format!("remove it from the Git source of {sync} instead").into(),
+        None => mqctl!["install", name, "--adopt-objects"].into(),
+    };
+    refusal(ErrorCode::NotInstalled, &message).hint(hint)
 }
 
 /// The uninstall step and its wait. [`removal`] adds the Helm call.
@@ -207,10 +212,8 @@ fn delete_kept_secrets(context: &Context, live: &Live) -> Result<Vec<Step>> {
 
 /// Starting the brokers is what resumes Argo CD or Flux, and that never happens after a deletion.
 pub(crate) fn suspension_notice(live: &Live) -> Option<Text> {
-    let sync = live.git_sync.as_ref().filter(|sync| sync.stays_suspended())?;
+    let sync = &live.git_syncs.iter().find(|sync| sync.state != SyncState::Paused)?.object;
     let name = &live.release().profile.name;
-    Some(text![
-        format!("{sync} is still suspended. Remove {name} from Git, then run: "),
-        sync.resume_command(live.target())
-    ])
+    let notice = format!("{sync} is still suspended. Remove {name} from Git, then run: ");
+    Some(text![notice, sync.command(false)])
 }

@@ -85,8 +85,7 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
         let secret = CredentialsSecret::new(release, live);
         steps.extend(store::apply_password(&secret, live));
     }
-    let is_suspended =
-        live.git_sync.as_ref().is_some_and(|sync| sync.state == SyncState::SuspendedByMqctl);
+    let is_suspended = live.git_syncs.iter().any(|sync| sync.state == SyncState::SuspendedByMqctl);
     if !steps.is_empty() || !set.all_ready() || live.is_operator_paused() || is_suspended {
         let booting = start::unready(live, names);
         let (object, detail) = start::describe_boot(&booting, names, timeout);

@@ -45,9 +45,9 @@ pub(super) fn give_up(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     steps.push(recovery.verify_brokers());
     steps.push(recovery.verify_queues());
 
-    let precautions = recovery.precautions();
+    let precaution = recovery.precaution();
     let mut plan = recovery.into_plan(steps);
-    plan.warnings.extend(precautions);
+    plan.warnings.extend(precaution);
     Ok(plan)
 }
 
@@ -288,19 +288,14 @@ impl Recovery<'_> {
     }
 
     /// What mqctl can neither see nor enforce.
-    fn precautions(&self) -> Vec<Text> {
+    fn precaution(&self) -> Option<Text> {
         let is_node_lost = |pod: &String| {
             self.is_beyond_reach(pod) || self.absence_of(pod).is_some_and(Absence::is_node_lost)
         };
 
-        let mut duties = Vec::new();
-        if self.details.lost.iter().any(is_node_lost) {
-            duties.push("every unreachable node is powered off");
-        }
-        duties.push("any GitOps sync is suspended");
-
-        let risk = "otherwise the old brokers could serve clients as a second cluster";
-        vec![format!("first make sure that {}; {risk}", duties.join(" and that ")).into()]
+        let warning = "first make sure that every unreachable node is powered off; otherwise the \
+             old brokers could serve clients as a second cluster";
+        self.details.lost.iter().any(is_node_lost).then(|| warning.into())
     }
 }
 

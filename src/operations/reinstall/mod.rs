@@ -72,7 +72,7 @@ pub(crate) fn plan_installation(
 /// Refuses to delete a release that doesn't match the profile, or that Helm couldn't reinstall.
 pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
     if state.release.is_missing() && state.stateful_set.is_some() {
-        return Err(delete::not_adopted(profile));
+        return Err(delete::not_adopted(profile, state));
     }
     delete::require_own_release(profile, state)
 }

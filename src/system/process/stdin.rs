@@ -99,12 +99,13 @@ impl Stdin {
         self.0.last() == Some(&StdinPart::KeepOpen)
     }
 
-    /// Returns the text for `-vv`. Helm release objects are omitted, because a chart can render a
-    /// secret into any field.
+    /// Returns the text for `-vv`. Helm's objects and pod specs are omitted, because a chart can
+    /// render a secret into any field. The journal contains a pod spec as escaped JSON.
     pub(super) fn for_trace(&self) -> String {
         let text = self.to_string();
-        if text.contains("meta.helm.sh/release-name") {
-            "(Helm release objects)".to_owned()
+        let markers = ["meta.helm.sh/release-name", r#"containers""#, r#"containers\""#];
+        if markers.iter().any(|marker| text.contains(marker)) {
+            "(objects that may contain secrets)".to_owned()
         } else {
             text
         }

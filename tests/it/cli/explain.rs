@@ -10,7 +10,7 @@ use crate::fixtures::cluster::with_terminating_namespace;
 use crate::fixtures::commands::MIGRATE;
 use crate::fixtures::migrations::migration_waiting_for_publishers;
 use crate::fixtures::releases::{
-    DEPLOYED_MANIFEST, after_a_delete, wanting_more_memory, with_next_manifest,
+    DEPLOYED_MANIFEST, after_a_delete, mark_for_argo_cd_2, wanting_more_memory, with_next_manifest,
 };
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
@@ -125,6 +125,7 @@ fn lists_all_codes() {
     DIST-OPEN            the brokers' internal ports are exposed outside the cluster
     CERTIFICATE          the TLS certificate is missing, expiring or invalid
     GENERATED            the chart regenerates certificates or passwords every time
+    GITOPS               Argo CD or Flux would undo the steps
     NOT-INSTALLED        the StatefulSet doesn't exist
     SCALED-TO-ZERO       the cluster was stopped on purpose
     RECOVERY             a recovery was interrupted
@@ -429,6 +430,10 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
                 "",
                 "Unable to connect to the server: i/o timeout",
             );
+        }
+        ErrorCode::GitOps => {
+            mark_for_argo_cd_2(&installed, "statefulset.prodmq");
+            return Some(installed.run(&["stop", "prodmq", "--yes"]));
         }
         ErrorCode::Consent => return Some(fresh.run(&["install", "prodmq"])),
     }

@@ -1,17 +1,40 @@
-//! Argo CD and Flux would undo a stop.
+//! Argo CD and Flux would undo a stop or a recovery, and Argo CD 2 would prune the volumes.
 
+use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::fixtures::cluster::edit_object;
-use crate::fixtures::releases::{unmanaged_release, with_flux};
+use crate::fixtures::assertions::assert_refusal;
+use crate::fixtures::cluster::{edit_object, read_object};
+use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::outages::{ordered_deadlock, unmanaged_deadlock};
+use crate::fixtures::releases::{
+    APPLICATION, healthy_release, mark_for_argo_cd_2, unmanaged_release, with_argo_cd, with_flux,
+};
+use crate::fixtures::terminal::{at_terminal, read_until_exit};
+use crate::harness::objects;
+use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
+
+const STOP: [&str; 4] = ["stop", "prodmq", "--confirm", "prodmq"];
+const SKIP_RECONCILE: &str = "argocd.argoproj.io/skip-reconcile";
 
 fn of_flux(spec: &Value, annotations: &Value) -> World {
     with_flux(unmanaged_release(), spec, annotations)
 }
 
+/// The Application is in another cluster.
+fn out_of_sight(world: World) -> World {
+    mark_for_argo_cd_2(&world, "statefulset.prodmq");
+    world
+}
+
 fn plan(world: &World, command: &str) -> String {
     world.run(&[command, "prodmq", "--dry-run", "-v"]).assert_exit(0).stdout
+}
+
+fn position(run: &Transcript, pattern: &str) -> usize {
+    let found = run.changes().iter().position(|call| call.fits(pattern));
+    found.unwrap_or_else(|| panic!("no call fits `{pattern}`\n{run}"))
 }
 
 #[test]
@@ -33,12 +56,168 @@ fn what_a_person_has_suspended_stays_so() {
 }
 
 #[test]
-fn warns_of_an_application_in_another_cluster() {
-    let world = unmanaged_release();
-    edit_object(&world, "statefulset.prodmq", |set| {
-        set["metadata"]["annotations"]["argocd.argoproj.io/tracking-id"] =
-            json!("shop:apps/StatefulSet:rabbitmq/prodmq");
-    });
+fn suspends_argo_cd_2_with_and_without_a_profile() {
+    for world in [healthy_release(), unmanaged_release()] {
+        let stop = plan(&with_argo_cd(world), "stop");
+        assert!(stop.contains("Suspend Argo CD Application `shop`"), "{stop}");
+    }
+}
+
+#[test]
+fn a_suspended_flux_does_not_hide_an_active_argo_cd() {
+    let world = with_argo_cd(of_flux(&json!({"suspend": true}), &json!({})));
     let stop = plan(&world, "stop");
-    assert!(stop.contains("Argo CD Application `shop` may undo these steps"), "{stop}");
+    assert!(stop.contains("Suspend Argo CD") && !stop.contains("Flux"), "{stop}");
+}
+
+#[test]
+fn the_release_name_does_not_say_that_an_unseen_application_is_paused() {
+    let world = out_of_sight(unmanaged_release());
+    let refusal = assert_refusal(&world.run(&STOP), 78);
+    assert_snapshot!(&refusal[refusal.find("warning: ").unwrap()..], @r#"
+    warning: Argo CD Application `shop` may undo these steps unless it's paused
+
+    Use -v to see all 5 steps.
+
+    error: mqctl can't tell whether Argo CD Application `shop` is paused; nothing was changed
+    hint: kubectl --namespace argocd patch applications.argoproj.io/shop --field-manager mqctl --type merge --patch '{"metadata":{"annotations":{"argocd.argoproj.io/skip-reconcile":"true"}}}'
+          # for someone with access to it
+    hint: once it's paused, run the same command with --gitops-paused
+    see: mqctl explain GITOPS
+    "#);
+
+    let stop = world.run(&[&STOP[..], &["--gitops-paused"]].concat()).assert_exit(0);
+    assert!(stop.stdout.contains("Keep Argo CD Application `shop` paused"), "{stop}");
+
+    let start = world.run(&["start", "prodmq", "--yes"]).assert_exit(0);
+    assert!(start.stdout.contains("it can now be resumed: kubectl"), "{start}");
+}
+
+#[test]
+fn asks_whether_an_unseen_application_is_paused() {
+    for (answer, code) in [("n", 1), ("y", 0)] {
+        let world = out_of_sight(unmanaged_release());
+        let mut session = at_terminal(&world, &STOP);
+        session.exp_string("Is it paused?").unwrap();
+        session.send_line(answer).unwrap();
+
+        assert_eq!(read_until_exit(session).1, code);
+        assert_eq!(world.count_calls("* scale *") > 0, code == 0);
+    }
+}
+
+#[test]
+fn a_forbidden_read_leaves_the_state_unknown() {
+    let world = with_argo_cd(unmanaged_release());
+    let forbidden = "Error from server (Forbidden): applications.argoproj.io is forbidden";
+    world.respond("kubectl * get *applications*", 1, "", forbidden);
+
+    let refusal = assert_refusal(&world.run(&STOP), 78);
+    assert!(refusal.contains("can't tell whether Argo CD Application `shop`"), "{refusal}");
+}
+
+#[test]
+fn the_service_gives_argo_cd_away_if_the_statefulset_was_recreated_by_hand() {
+    let world = healthy_release();
+    world.object("service.prodmq", &objects::named("Service", "prodmq"));
+    mark_for_argo_cd_2(&world, "service.prodmq");
+    assert_refusal(&world.run(&STOP), 78);
+}
+
+#[test]
+fn no_statement_overrides_an_application_that_was_seen_to_be_active() {
+    let world = with_argo_cd(unmanaged_release());
+    world.respond("kubectl * patch applications*", 1, "", "Error from server (Forbidden): no");
+
+    let stop = [&STOP[..], &["--gitops-paused"]].concat();
+    let refusal = assert_refusal(&world.run(&stop), 78);
+    assert!(refusal.contains("you aren't allowed to suspend it"), "{refusal}");
+
+    edit_object(&world, APPLICATION, |it| {
+        it["metadata"]["annotations"][SKIP_RECONCILE] = json!("true");
+    });
+    world.run(&STOP).assert_exit(0);
+}
+
+#[test]
+fn a_suspension_counts_only_if_it_stays() {
+    let world = with_argo_cd(unmanaged_release());
+    edit_object(&world, APPLICATION, |it| {
+        it["metadata"]["ownerReferences"] = json!([{"kind": "ApplicationSet", "name": "shops"}]);
+    });
+    let set = json!({"spec": {"preservedFields": {"annotations": ["team"]}}});
+    world.object("applicationsets.argoproj.io.shops", &set);
+    world.respond("kubectl * patch applications*", 0, "", "");
+
+    let run = world.run(&STOP).assert_exit(78);
+    assert_eq!(world.count_calls("* scale *"), 0);
+    assert_snapshot!(run.hint(), @r#"kubectl --context test --namespace argocd patch applicationsets.argoproj.io/shops --type merge --patch '{"spec":{"preservedFields":{"annotations":["team","argocd.argoproj.io/skip-reconcile","mqctl/suspended-for"]}}}'"#);
+}
+
+#[test]
+fn a_change_that_leaves_the_statefulset_alone_asks_nothing() {
+    let world = out_of_sight(healthy_release());
+    let restart = world.run(&["restart", "prodmq", "--yes"]).assert_exit(0);
+    assert!(!restart.output().contains("Argo CD"), "{restart}");
+}
+
+#[test]
+fn protects_every_claim_before_it_recreates_the_statefulset_as_it_was() {
+    const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+    let env = json!([{"name": "RABBITMQ_PASSWORD", "value": "Inline-pass-4711"}]);
+    let applied = json!({"spec": {"template": {"spec": {"containers": [{"env": env}]}}}});
+
+    let world = with_argo_cd(ordered_deadlock());
+    edit_object(&world, "statefulset.prodmq", |set| {
+        set["metadata"]["annotations"][LAST_APPLIED] = json!(applied.to_string());
+    });
+    for claim in ["data-prodmq-7", "data-postgres-0"] {
+        world.object(&format!("persistentvolumeclaim.{claim}"), &objects::claim(claim));
+    }
+
+    let run = world.run(&[&RECOVER_AUTO[..], &["-vv"]].concat()).assert_exit(0);
+    let order = [
+        r#"* patch applications*skip-reconcile":"true"*"#,
+        "* annotate persistentvolumeclaim data-prodmq-0 * data-prodmq-7 *Prune=false*",
+        "* delete *--cascade=orphan*",
+        "* apply * --field-manager argocd-controller *",
+        r#"* patch applications*skip-reconcile":null*"#,
+    ];
+    assert!(order.map(|pattern| position(&run, pattern)).is_sorted(), "{run}");
+    assert_eq!(world.count_calls("* annotate *postgres*"), 0);
+
+    let set = read_object(&world, "statefulset.prodmq");
+    assert_eq!(set["metadata"]["annotations"][LAST_APPLIED], applied.to_string());
+    assert!(!run.output().contains("Inline-pass-4711"), "{run}");
+}
+
+#[test]
+fn losing_the_race_for_the_statefulset_is_not_blamed_on_permissions() {
+    let world = out_of_sight(unmanaged_deadlock());
+    let error = "The StatefulSet \"prodmq\" is invalid: spec: Forbidden: updates to statefulset \
+                 spec for fields other than 'replicas' are forbidden";
+    world.respond("kubectl * apply * --field-manager argocd-controller *", 1, "", error);
+
+    let run = world.run(&[&RECOVER_AUTO[..], &["--gitops-paused"]].concat()).assert_exit(1);
+    assert!(run.hint().contains("pause it") && !run.stderr.contains("administrator"), "{run}");
+}
+
+#[test]
+fn nothing_suggests_adopting_what_argo_cd_deploys() {
+    let world = out_of_sight(healthy_release());
+    world.remove("cluster/release");
+
+    let doctor = world.run(&["doctor", "prodmq", "-v"]);
+    assert!(!doctor.output().contains("OWNERSHIP"), "{doctor}");
+
+    let refusal = assert_refusal(&world.run(&["upgrade", "prodmq", "--yes"]), 78);
+    assert_snapshot!(refusal, @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: Argo CD Application `shop` deploys `prodmq`; nothing was changed
+    hint: mqctl export prodmq values
+          # prints the values to commit
+    hint: mqctl install prodmq --without-chart
+          # applies the rest of the profile
+    see: mqctl explain OWNERSHIP
+    ");
 }

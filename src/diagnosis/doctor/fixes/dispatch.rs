@@ -3,8 +3,9 @@
 use serde_json::{Value, json};
 
 use super::change::Change;
+use super::git::{commit, commit_and_recreate};
 use super::owner::{Owner, git, is_scaled_up, may_have_outgrown_record};
-use super::pods::{delete_stuck_pods, replace_pods};
+use super::pods::replace_pods;
 use super::{configuration, helm, hostname, objects, profile};
 use crate::chart::families::hints::HintValues;
 use crate::chart::find_in;
@@ -35,14 +36,17 @@ pub(crate) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Fix {
     let through_owner = match (Owner::of(snapshot), git(snapshot)) {
         (Owner::Profile, _) => profile::apply(snapshot, changes),
         (Owner::MissingProfile, _) => Some(restore_profile(snapshot)),
-        (_, Some(git)) => Some(in_git(snapshot, &git, &describe(snapshot, changes))),
+        (_, Some(git)) if changes.iter().any(|change| change.policy().is_some()) => {
+            Some(commit_and_recreate(snapshot, &git, &describe(snapshot, changes)))
+        }
+        (_, Some(git)) => Some(commit(snapshot, &git, &describe(snapshot, changes))),
         (Owner::Helm(source, family), None) => helm::apply(snapshot, source, family, changes),
         (Owner::Objects, None) => None,
     };
 
     // If the chart has no value for a change, the objects may still have a field for it.
     let fix = through_owner
-        .or_else(|| objects::apply(snapshot, changes))
+        .or_else(|| objects::apply(snapshot, changes).filter(|_| git(snapshot).is_none()))
         .unwrap_or_else(|| by_hand(snapshot, &describe(snapshot, changes), None));
     let pins_hostname = hostname::change(snapshot).is_some_and(|pin| changes.contains(&pin));
     let side_effects = changes.iter().filter_map(Change::side_effect).collect();
@@ -97,11 +101,9 @@ fn keep_cookie_mode(snapshot: &Snapshot, changes: &[Change]) -> Option<Change> {
 /// `setting` is the rabbitmq.conf key involved, or an empty string for the whole file.
 pub(crate) fn by_hand(snapshot: &Snapshot, what: &str, setting: Option<&str>) -> Fix {
     match (Owner::of(snapshot), git(snapshot)) {
-        (Owner::Profile, _) => {
-            Fix::manual(what).then(Fix::rollout(mqctl!["upgrade", snapshot.profile.name]))
-        }
+        (Owner::Profile, _) => Fix::manual(what).then(profile::deploy(snapshot, true, false)),
         (Owner::MissingProfile, _) => restore_profile(snapshot),
-        (_, Some(git)) => in_git(snapshot, &git, what),
+        (_, Some(git)) => commit(snapshot, &git, what),
         (Owner::Helm(source, family), None) => {
             helm::by_hand(snapshot, source, family, what).then(replace_pods(snapshot, true))
         }
@@ -127,14 +129,14 @@ pub(crate) fn reapply(snapshot: &Snapshot) -> Fix {
     // changed.
     let was_changed = snapshot.cluster.stateful_set.as_ref().is_none_or(|set| set.generation != 1);
 
+    if let Some(git) = git(snapshot) {
+        return Fix::manual(format!("sync {git}"));
+    }
     let Some(discovered) = &snapshot.profile.discovered else {
-        let upgrade = mqctl!["upgrade", snapshot.profile.name];
-        return if was_changed { Fix::rollout(upgrade) } else { Fix::operation(upgrade) };
+        return profile::deploy(snapshot, was_changed, false);
     };
 
-    if let Some(git) = git(snapshot) {
-        Fix::manual(format!("sync {git}"))
-    } else if is_scaled_up(snapshot) || may_have_outgrown_record(snapshot) {
+    if is_scaled_up(snapshot) || may_have_outgrown_record(snapshot) {
         helm::manual_upgrade("with the current image, volumes and broker count in the values")
             .note("otherwise Helm undoes any manual change to them, which can lose data")
     } else if let Some(release) = snapshot.cluster.release.get()
@@ -231,19 +233,6 @@ fn describe(snapshot: &Snapshot, changes: &[Change]) -> String {
         });
     }
     parts.join(", and ")
-}
-
-fn in_git(snapshot: &Snapshot, git: &str, what: &str) -> Fix {
-    // The sync replaces the pods while this command waits.
-    let wait = Fix::rollout(mqctl!["doctor", snapshot.profile.name, "--wait"]);
-    let strategy = if objects::has_rolling_update(snapshot) {
-        ", and set `strategy: {type: Recreate}` on the Deployment"
-    } else {
-        ""
-    };
-    Fix::manual(format!("in the Git source of {git}, {what}{strategy}, and sync it"))
-        .then(delete_stuck_pods(snapshot))
-        .then(wait)
 }
 
 /// The fix for a release whose profile is on another machine.

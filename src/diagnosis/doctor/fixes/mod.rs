@@ -21,8 +21,9 @@
 //!
 //! The rest makes any change:
 //!
-//! - `dispatch`: picks one of the next three
+//! - `dispatch`: picks one of the next four
 //! - `profile`: edits the profile
+//! - `git`: changes what Argo CD or Flux deploys
 //! - `helm`: upgrades a known chart
 //! - `objects`: patches the workload
 //! - `configuration`: edits rabbitmq.conf
@@ -42,6 +43,7 @@ pub(super) mod definitions;
 mod dispatch;
 pub(super) mod dns;
 pub(super) mod empty_cookie;
+pub(super) mod git;
 mod helm;
 pub(super) mod hostname;
 pub(super) mod known_message;

@@ -2,7 +2,7 @@
 
 use crate::chart::ChartFamily;
 use crate::diagnosis::doctor::snapshot::Snapshot;
-use crate::live::observe::git_sync;
+use crate::kube::gitops::SyncObject;
 use crate::live::state::chart_source::ChartSource;
 
 /// Where changes to the release have to be made.
@@ -63,6 +63,6 @@ pub(super) fn may_have_outgrown_record(snapshot: &Snapshot) -> bool {
 }
 
 /// The Argo CD or Flux object that would revert any change made directly in the cluster.
-pub(super) fn git(snapshot: &Snapshot) -> Option<String> {
-    snapshot.profile.unmanaged().and_then(|_| git_sync::named_by_labels(&snapshot.cluster))
+pub(super) fn git(snapshot: &Snapshot) -> Option<SyncObject> {
+    snapshot.cluster.sync_marks().pop()
 }

@@ -1,9 +1,9 @@
-//! Fixes for a release with a profile: lines for that profile, and `mqctl upgrade`.
+//! Fixes for a release with a profile: lines for that profile, and how to deploy it.
 
 use serde_json::Value;
 
 use super::change::Change;
-use super::configuration;
+use super::{configuration, git, owner};
 use crate::chart::settings::{self, Place, Setting};
 use crate::chart::{ChartRef, find_in};
 use crate::diagnosis::doctor::snapshot::Snapshot;
@@ -17,7 +17,6 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Fix> {
     let needs_new_pods = changes.iter().any(Change::needs_new_pods);
 
     let policy = changes.iter().find_map(Change::policy);
-    let recreates = policy.is_some();
 
     let mut lines = Vec::new();
     if let Some(policy) = policy
@@ -43,10 +42,24 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Fix> {
     fields.extend(changed_configuration(snapshot, changes));
     lines.extend(settings::lines(profile.keys(), &fields).into_iter().map(Fix::edit_profile));
 
-    let upgrade =
-        mqctl!["upgrade", profile.name].args(recreates.then_some("--recreate-statefulset"));
-    let upgrade = if needs_new_pods { Fix::rollout(upgrade) } else { Fix::operation(upgrade) };
-    Some(Fix::from_iter(lines).then(upgrade))
+    Some(Fix::from_iter(lines).then(deploy(snapshot, needs_new_pods, policy.is_some())))
+}
+
+/// Gets an edited profile into the cluster.
+pub(super) fn deploy(snapshot: &Snapshot, needs_new_pods: bool, recreates_set: bool) -> Fix {
+    let name = &snapshot.profile.name;
+    let Some(source) = owner::git(snapshot) else {
+        let upgrade =
+            mqctl!["upgrade", name].args(recreates_set.then_some("--recreate-statefulset"));
+        return if needs_new_pods { Fix::rollout(upgrade) } else { Fix::operation(upgrade) };
+    };
+
+    let commit = if recreates_set { git::commit_and_recreate } else { git::commit };
+    Fix::inspect(mqctl!["export", name, "values"]).then(commit(
+        snapshot,
+        &source,
+        "replace the values with that output",
+    ))
 }
 
 /// The rabbitmq.conf lines in the profile.

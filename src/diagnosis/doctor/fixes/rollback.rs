@@ -7,7 +7,7 @@ use super::dispatch::apply;
 use super::dispatch::{by_hand, reapply};
 use super::owner::{Owner, git, is_scaled_up};
 use super::pods::replace_pods;
-use super::{helm, objects};
+use super::{helm, objects, profile};
 use crate::chart::settings::Place;
 use crate::diagnosis::doctor::snapshot::BrokerSnapshot;
 use crate::diagnosis::doctor::snapshot::Snapshot;
@@ -17,7 +17,6 @@ use crate::diagnosis::finding::{Finding, Fix, Risk};
 use crate::error::code::ErrorCode;
 use crate::helm::review::{UNREVIEWED, warn_against_rollback};
 use crate::rabbitmq::versions::Series;
-use crate::text::mqctl;
 
 /// Problems that a bad change can cause and that undoing it resolves, unlike damaged data, say.
 const UNDOABLE: [ErrorCode; 7] = [
@@ -37,7 +36,7 @@ pub(crate) fn to_revision(snapshot: &Snapshot, revision: u32) -> Result<Fix, Str
         Owner::Profile => {
             let restore =
                 Fix::manual(format!("revert the profile to how it was in revision {revision}"));
-            return Ok(restore.then(Fix::rollout(mqctl!["upgrade", snapshot.profile.name])));
+            return Ok(restore.then(profile::deploy(snapshot, true, false)));
         }
         Owner::MissingProfile => return Err("a rollback requires the profile".to_owned()),
         Owner::Helm(..) | Owner::Objects => {}

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use super::dispatch::by_hand;
+use super::git::{commit, commit_and_recreate};
 use super::objects;
 use super::owner::git;
 use crate::diagnosis::doctor::snapshot::{Snapshot, names};
@@ -13,12 +13,12 @@ use crate::text::Command;
 /// Returns `None` for a release with a profile, because `install` checks the class up front.
 pub(crate) fn change(snapshot: &Snapshot, class: &str) -> Option<Fix> {
     let live = snapshot.profile.unmanaged()?;
-    if git(snapshot).is_some() {
-        let what = format!(
-            "switch to StorageClass `{class}`, which requires recreating the StatefulSet and \
-             its pending claims"
+    if let Some(git) = git(snapshot) {
+        let what = format!("switch to StorageClass `{class}`");
+        let commit = if live.single_claim.is_some() { commit } else { commit_and_recreate };
+        return Some(
+            commit(snapshot, &git, &what).note("the pending claims have to be deleted too"),
         );
-        return Some(by_hand(snapshot, &what, None));
     }
 
     let pending = snapshot.brokers_where(|broker| {

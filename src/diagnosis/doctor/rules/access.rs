@@ -3,7 +3,7 @@
 use super::cluster::is_empty_broker;
 use super::declared::users;
 use crate::diagnosis::catalog::Name;
-use crate::diagnosis::doctor::fixes::definitions;
+use crate::diagnosis::doctor::fixes::{definitions, git};
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::finding::ClientEffect;
 use crate::diagnosis::finding::{Finding, Fix};
@@ -140,18 +140,26 @@ fn default_user_password(snapshot: &Snapshot) -> Option<Finding> {
     let title = format!("the brokers reject the pods' password for `{}`", one_line(user));
     let change = change_password(snapshot, broker);
     let fails_probe = broker.refuses_probe_login();
+
+    let mut causes = [
+        "it changed after the first boot, which is the only time that a broker reads it",
+        "it ends with a line break, as it does after `echo PASSWORD | base64`",
+    ];
+    let fix = if let Some(pin) = git::pin_credentials(snapshot, change.clone()) {
+        causes[1] =
+            "Argo CD generates a new one each time it renders the chart, unless the values set it";
+        pin
+    } else {
+        Fix::operation(change)
+            .note("prompts for the password")
+            .or(Fix::manual("correct the Secret"))
+    };
+
     let finding = Finding::error(ErrorCode::CredPvc, title)
         .warning_if(!fails_probe)
-        .possible_causes([
-            "it changed after the first boot, which is the only time that a broker reads it",
-            "it ends with a line break, as it does after `echo PASSWORD | base64`",
-        ])
+        .possible_causes(causes)
         .evidence_lines(fails_probe.then_some("the probes are failing because they log in with it"))
-        .fix(
-            Fix::operation(change)
-                .note("prompts for the password")
-                .or(Fix::manual("correct the Secret")),
-        )
+        .fix(fix)
         .risk(LOCKS_OUT);
     // People are supposed to change the password for `guest`.
     (user != "guest").then_some(finding)

@@ -127,16 +127,17 @@ pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
         return None;
     }
 
-    // If Helm couldn't be queried, the release may exist.
-    let may_exist =
-        snapshot.cluster.release.is_present() || !snapshot.unread(Layer::Helm).is_empty();
+    // If Helm couldn't be queried, the release may exist. Argo CD never creates one.
+    let lacks_release = !snapshot.cluster.release.is_present()
+        && snapshot.unread(Layer::Helm).is_empty()
+        && snapshot.cluster.sync_marks().is_empty();
     let is_headless =
         |service: &&Value| objects::name(service) == snapshot.names.headless_service();
     let mut foreign = vec![&snapshot.raw_set];
     foreign.extend(snapshot.services.iter().find(is_headless));
     foreign.retain(|object| match ownership::release_of(object) {
         Some(release) => release != snapshot.profile.release.as_str(),
-        None => !object.is_null() && !may_exist,
+        None => !object.is_null() && lacks_release,
     });
     let owner = ownership::release_of(foreign.first()?);
 

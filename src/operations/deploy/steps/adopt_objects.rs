@@ -72,7 +72,7 @@ pub(crate) fn plan(
             target.kubectl(&["get", "rabbitmqcluster", &target.release, "--output", "yaml"]),
         ]);
     }
-    step = step.run(kubectl::reclaim_fields(target, conflicts.desired.clone()));
+    step = step.run(kubectl::reclaim_fields("helm", target, conflicts.desired.clone()));
 
     // These objects change before Helm runs, so the chart review would come too late.
     let desired = [serde_json::from_str(&conflicts.desired).unwrap_or_default()];

@@ -36,7 +36,7 @@ pub(crate) fn reset_fields(change: &ReleaseChange<'_>) -> Option<Step> {
     let fields = plurals::count(preview.foreign.len(), "field");
     let step = Step::changes(Verb::RESET, fields, "reverts changes made outside Helm")
         .notes(preview.foreign.iter().map(object_changes::conflict_line))
-        .run(kubectl::reclaim_fields(&change.release.target, preview.objects.clone()));
+        .run(kubectl::reclaim_fields("helm", &change.release.target, preview.objects.clone()));
     Some(step)
 }
 
