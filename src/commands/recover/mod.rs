@@ -68,7 +68,7 @@ pub struct RecoverArgs {
     /// helper pods.
     #[arg(long, conflicts_with = "strategy")]
     pub evidence_only: bool,
-    /// Do not create helper pods to read the volumes of stopped pods
+    /// Do not create pods, such as the helpers that read the volumes of stopped brokers
     #[arg(long)]
     pub no_helper_pods: bool,
     /// Start damaged queues empty if they have no other copy

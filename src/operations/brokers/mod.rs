@@ -11,13 +11,14 @@
 //! | a queue would lose its majority | `majorities`, before the plan is shown and before each stop |
 //! | a restarted broker serves worse than before | `rollout`, before the next one stops |
 //! | applications don't come back | the engine's roll call, between two stops and at the end |
-//! | Argo CD, Flux or the operator would undo the steps | the engine suspends them, based on each call's [`Effect`](crate::kube::op::Effect) |
+//! | Argo CD, Flux or the operator would undo the steps | the engine suspends them or has the user do it, based on each call's [`Effect`](crate::kube::op::Effect) |
 //! | the release is protected | the engine asks for its name at a terminal before any destructive step |
 
 pub(crate) mod guards;
 mod kubectl;
 pub(crate) mod login;
 pub(crate) mod majorities;
+pub(crate) mod missing_pods;
 pub(crate) mod offline;
 pub(crate) mod old_mounts;
 pub(crate) mod ordered_start;

@@ -2,24 +2,20 @@
 //!
 //! Pod 0 stops last, so it can usually boot alone. But Khepri needs a majority, and under
 //! `pause_minority` the last brokers of a large cluster stop together. Kubernetes would then never
-//! create the pods that pod 0 is waiting for, so mqctl does. Unlike a temporary change of policy,
-//! that leaves nothing to undo after an interruption.
+//! create the pods that pod 0 is waiting for, so mqctl does.
 
 use anyhow::Result;
-use serde_json::{Value, json};
 
+use super::missing_pods;
 use crate::chart::{ChartRef, ResourceNames};
 use crate::engine::execution::Execution;
 use crate::engine::{Action, Condition, Step, Task, wait};
 use crate::kube::kubectl;
-use crate::kube::objects::stateful_set::StatefulSet;
-use crate::kube::objects::{self, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::OrderlyShutdown;
 use crate::rabbitmq::membership::{self, VmState};
-use crate::system::process::StdinPart;
 
 /// Adds the action that records whether pod 0 is about to stop last, and which store it uses.
 pub(super) fn record_shutdown(live: &Live, step: Step) -> Step {
@@ -115,33 +111,12 @@ impl Task for StartPeers {
             wait::wait_for(run, &condition)?;
         }
 
-        let (target, names) = (&run.plan.target, &run.plan.names);
-        let mut wanted = vec![format!("statefulset/{}", names.stateful_set)];
-        wanted.extend(names.pods.iter().map(|pod| format!("pod/{pod}")));
-        wanted.extend(names.claims.iter().map(|claim| format!("persistentvolumeclaim/{claim}")));
-        let found = run.read(&kubectl::get(target, &wanted)).require()?;
-        let find = |kind: &str, name: &str| {
-            found.iter().find(|it| objects::kind(it) == kind && objects::name(it) == name)
-        };
-        let Some(set) = find("StatefulSet", &names.stateful_set) else { return Ok(()) };
-
-        // A broker without a volume has nothing to contribute, so it can wait for its turn.
-        for (ordinal, (pod, claim)) in names.pods.iter().zip(&names.claims).enumerate() {
-            if find("Pod", pod).is_some() || find("PersistentVolumeClaim", claim).is_none() {
-                continue;
-            }
-
-            // If this fails, the next wait ends with a hint to run `recover`.
-            let manifest = vec![StdinPart::Text(pod_manifest(set, pod, ordinal)?.to_string())];
-            let reply = run.run(kubectl::create(target, Kind::Pod, manifest).command())?;
-            if !needs_peers {
-                continue;
-            }
-            run.progress.message(&if reply.success() {
-                format!("Started {pod} early, because {} can't boot alone", names.pods[0])
-            } else {
-                let why = kubectl::from_output("kubectl create", &reply).message;
-                format!("Could not start {pod} early: {why}")
+        // If this fails, the next wait ends with a hint to run `recover`.
+        let first = run.plan.target.first_pod();
+        for (pod, outcome) in missing_pods::create(run)?.into_iter().filter(|_| needs_peers) {
+            run.progress.message(&match outcome {
+                Ok(()) => format!("Started {pod} early, because {first} can't boot alone"),
+                Err(failure) => format!("Could not start {pod} early: {}", failure.message),
             });
         }
         Ok(())
@@ -178,32 +153,4 @@ fn ask_first_broker(run: &Execution<'_>) -> Result<VmState> {
     let target = &run.plan.target;
     let answer = membership::evidence().ask(&run.context.tools, target, &target.first_pod())?;
     Ok(answer.unwrap_or_default())
-}
-
-/// The pod that the StatefulSet controller would create, and will adopt.
-/// Source: Kubernetes documentation, StatefulSets, "Pod Identity".
-fn pod_manifest(set: &Value, name: &str, ordinal: usize) -> Result<Value> {
-    let StatefulSet { spec, status, .. } = objects::read(set)?;
-
-    let mut pod = set["spec"]["template"].clone();
-    pod["apiVersion"] = json!("v1");
-    pod["kind"] = json!("Pod");
-    pod["metadata"]["name"] = json!(name);
-    pod["spec"]["hostname"] = json!(name);
-    pod["spec"]["subdomain"] = json!(spec.service_name);
-
-    let labels = &mut pod["metadata"]["labels"];
-    labels["controller-revision-hash"] = json!(status.update_revision);
-    labels["statefulset.kubernetes.io/pod-name"] = json!(name);
-    labels["apps.kubernetes.io/pod-index"] = json!(ordinal.to_string());
-
-    // A claim template replaces the volume of the same name.
-    let mut volumes = pod["spec"]["volumes"].as_array().cloned().unwrap_or_default();
-    for template in spec.claim_names() {
-        let claim = json!({"claimName": format!("{template}-{name}")});
-        volumes.retain(|volume| volume["name"] != template);
-        volumes.push(json!({"name": template, "persistentVolumeClaim": claim}));
-    }
-    pod["spec"]["volumes"] = json!(volumes);
-    Ok(pod)
 }

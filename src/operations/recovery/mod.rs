@@ -118,7 +118,10 @@ impl<'a> Recovery<'a> {
         let RecoveryInput { state, evidence, details, .. } = *input;
         let mut afterward = desired_statefulset(input)?;
         let mut desired = afterward.clone();
-        if input.strategy != Strategy::Replace || !state.journal.given_up.is_empty() {
+        let keeps_policy = (input.strategy == Strategy::Replace
+            && state.journal.given_up.is_empty())
+            || start_together::can_create_missing_pods(input, &afterward);
+        if !keeps_policy {
             desired["spec"][POLICY] = json!(PARALLEL);
         }
         // The built-in chart has no other policy to go back to.

@@ -1,12 +1,51 @@
 //! Starts all brokers together, and recreates pods that can't start on their own.
 
-use super::Recovery;
+use serde_json::Value;
+
+use super::{Recovery, RecoveryInput};
+use crate::chart::ChartRef;
 use crate::diagnosis::outage::evidence::BrokerEvidence;
 use crate::diagnosis::outage::evidence::broker_reading::MetadataStore;
+use crate::diagnosis::outage::strategy::Strategy;
 use crate::engine::{Step, Verb};
-use crate::live::state::PodState;
+use crate::kube::objects::pod::PodSpec;
+use crate::live::state::{BrokerPod, PodState};
+use crate::operations::brokers::missing_pods::{self, CreateMissingPods};
 use crate::operations::brokers::{roll, start};
 use crate::rabbitmq::membership;
+
+/// Whether all brokers can start together without a change to their ordered StatefulSet.
+/// `afterward` is that StatefulSet as the recovery has to leave it.
+pub(super) fn can_create_missing_pods(input: &RecoveryInput<'_>, afterward: &Value) -> bool {
+    let RecoveryInput { release, state, evidence, details, .. } = *input;
+    let Some(set) = &state.stateful_set else { return false };
+
+    // The built-in chart is meant to be Parallel, so its StatefulSet is recreated for good.
+    let is_ordinary = input.strategy == Strategy::Together
+        && details.first.is_empty()
+        && input.helper_pods
+        && release.profile.chart != ChartRef::Builtin;
+    let is_set_intact =
+        !set.parallel && set.is_observed() && set.manifest["spec"] == afterward["spec"];
+
+    // A broker whose volume couldn't be read may still be running on an unreachable node.
+    let are_all_accounted_for = state.journal.given_up.is_empty()
+        && evidence.nodes.iter().all(|node| node.absence.is_none() && !node.is_unknown());
+
+    // During a rollout, only a pod from the older template shows what the missing ones last ran.
+    let image_of = |pod: &PodSpec| pod.container(&release.names.container)?.image.clone();
+    let is_older_image_known = set.current_revision == set.revision
+        || state.pods.iter().any(|pod| pod.revision == set.current_revision);
+    let keeps_version = is_older_image_known
+        && state.pods.iter().all(|pod| image_of(&pod.object.spec) == image_of(set.pod_spec()))
+        && !state.pods.iter().filter_map(BrokerPod::tag).any(|tag| state.is_other_series(tag));
+
+    // Kubernetes creates the first pod by itself. Any other one may be missing, or get deleted.
+    let can_create_all = (1..release.names.pods.len())
+        .all(|ordinal| missing_pods::can_create(state, &release.names, ordinal));
+
+    is_ordinary && is_set_intact && are_all_accounted_for && keeps_version && can_create_all
+}
 
 impl Recovery<'_> {
     pub(super) fn start_together(&self) -> Vec<Step> {
@@ -24,6 +63,10 @@ impl Recovery<'_> {
                 if set.replicas < self.state.size() {
                     steps.push(self.scale_up());
                 }
+            }
+            Some(_) if can_create_missing_pods(self.input, &self.afterward) => {
+                steps.extend(self.recreate_stuck_pods());
+                steps.push(self.create_missing_pods());
             }
             _ => {
                 // Remove any leftover force boot from the pods before the gate lets them start.
@@ -86,6 +129,11 @@ impl Recovery<'_> {
     fn scale_up(&self) -> Step {
         let step = Step::changes(Verb::START, "all brokers", "");
         start::start_first(self.state, step, self.names.pods.len())
+    }
+
+    fn create_missing_pods(&self) -> Step {
+        let detail = "now, instead of one after the other; the StatefulSet is unchanged";
+        Step::changes(Verb::CREATE, "the missing pods", detail).action(CreateMissingPods)
     }
 
     /// The StatefulSet is recreated because `podManagementPolicy` is immutable.

@@ -12,6 +12,7 @@ mod give_up;
 mod helper_pod_admission;
 mod helper_pod_consent;
 mod helper_pods;
+mod missing_pods;
 mod output;
 mod paused_rollout;
 mod permissions;
