@@ -346,6 +346,21 @@ pub(crate) fn fill_from_variables(
     Ok(())
 }
 
+/// Takes the secrets for existing volumes from [`VARIABLES`] if mqctl's Secret is gone. Both have to
+/// be set, because a password alone may be an application's.
+pub(crate) fn replace_lost_secret(
+    context: &Context,
+    profile: &Profile,
+    state: &ClusterState,
+    credentials: &mut ResolvedCredentials,
+) -> Result<()> {
+    let is_lost = state.has_existing_data() && !state.secret_annotations.exists;
+    if is_lost && VARIABLES.iter().all(|(_, name)| context.variable(name).is_some()) {
+        fill_from_variables(context, profile, credentials)?;
+    }
+    Ok(())
+}
+
 /// Like `local`, but leaves out a secret whose source is absent. Never plan a change with the
 /// result, because that secret would be generated.
 pub(crate) fn on_this_machine(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {

@@ -149,7 +149,7 @@ pub(crate) fn prepare(
 pub(crate) fn prepare_for(
     context: &Context,
     release: &Release,
-    local: ResolvedCredentials,
+    mut local: ResolvedCredentials,
     mode: Mode,
     opt_ins: OptIns<'_>,
 ) -> Result<PreparedPlan> {
@@ -184,9 +184,13 @@ pub(crate) fn prepare_for(
         }
     }
 
-    let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
     // During a migration, the variables would describe the old release.
-    if !matches!(operation, Some(OperationKind::Migrate)) {
+    let reads_variables = !matches!(operation, Some(OperationKind::Migrate));
+    if reads_variables {
+        credentials::replace_lost_secret(context, profile, &state, &mut local)?;
+    }
+    let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+    if reads_variables {
         credentials::fill_from_variables(context, profile, &mut credentials)?;
     }
 

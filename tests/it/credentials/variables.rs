@@ -5,7 +5,7 @@ use crate::fixtures::cluster::read_file;
 use crate::fixtures::commands::RECOVER_AUTO;
 use crate::fixtures::outages::ordered_deadlock;
 use crate::fixtures::releases::{PROFILE_FILE, before_init};
-use crate::harness::objects::{COOKIE, PASSWORD};
+use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{SECRETS_FILE, World};
 
 const INIT: [&str; 4] = ["init", "prodmq", "--yes", "-vv"];
@@ -115,6 +115,27 @@ fn an_empty_variable_never_generates_a_secret() {
         run.assert_unchanged();
         assert!(run.stderr.contains("`$RABBITMQ_COOKIE` is empty"), "{run}");
     }
+}
+
+#[test]
+fn both_variables_replace_a_lost_secret() {
+    const SECRET: &str = "cluster/secret.prodmq-mqctl-credentials";
+    let install = ["install", "prodmq", "--without-chart", "--yes"];
+
+    let world = World::installed();
+    world.remove(SECRETS_FILE);
+    world.remove(SECRET);
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, PASSWORD));
+    let run_with_password = |password| {
+        let variables = [("RABBITMQ_COOKIE", COOKIE), ("RABBITMQ_PASSWORD", password)];
+        world.transcribe(&install, world.command(&install).envs(variables))
+    };
+
+    world.run_with(("RABBITMQ_PASSWORD", PASSWORD), &install).assert_exit(78).assert_unchanged();
+    run_with_password("another-password").assert_exit(78).assert_unchanged();
+
+    let run = run_with_password(PASSWORD).assert_exit(0);
+    assert!(world.path(SECRET).exists() && !world.path(SECRETS_FILE).exists(), "{run}");
 }
 
 #[test]
