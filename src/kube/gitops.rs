@@ -16,6 +16,8 @@ use crate::system::dns_names::is_dns_name;
 use crate::system::process::CommandSpec;
 use crate::text::Command;
 
+const TRACKING_ID: &str = "argocd.argoproj.io/tracking-id";
+const ARGO_INSTANCE: &str = "argocd.argoproj.io/instance";
 const SKIP_RECONCILE: &str = "argocd.argoproj.io/skip-reconcile";
 
 /// mqctl only resumes objects where this annotation matches its namespace and release.
@@ -171,10 +173,10 @@ impl SyncObject {
 /// The Application's namespace and name. Before version 3, Argo CD only set the label that most
 /// charts set anyway, so that one counts only if Argo CD `is_applier`.
 fn tracked_application(metadata: &Metadata, is_applier: bool) -> (Option<&str>, Option<&str>) {
-    let tracking_id = metadata.annotation("argocd.argoproj.io/tracking-id");
+    let tracking_id = metadata.annotation(TRACKING_ID);
     let name = tracking_id
         .and_then(|id| id.split(':').next())
-        .or(metadata.label("argocd.argoproj.io/instance"))
+        .or(metadata.label(ARGO_INSTANCE))
         .or(metadata.label(INSTANCE).filter(|_| is_applier));
 
     // An Application outside Argo CD's own namespace is tracked as `NAMESPACE_NAME`.
@@ -182,6 +184,11 @@ fn tracked_application(metadata: &Metadata, is_applier: bool) -> (Option<&str>, 
         Some((namespace, name)) => (Some(namespace), Some(name)),
         None => (None, name),
     }
+}
+
+/// Whether Argo CD or Flux recognizes its objects by this label or annotation.
+pub(crate) fn is_tracking_key(key: &str) -> bool {
+    [INSTANCE, ARGO_INSTANCE, TRACKING_ID].contains(&key) || key.contains(".toolkit.fluxcd.io/")
 }
 
 fn owner(target: &Target) -> String {

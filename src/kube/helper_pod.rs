@@ -5,6 +5,7 @@
 
 use serde_json::{Map, Value, json};
 
+use super::gitops::is_tracking_key;
 use super::kubectl;
 use super::kubectl::VOLUME_READER_LABEL;
 use super::objects::Kind;
@@ -26,7 +27,7 @@ const RUN_WITH_TIMEOUT: &str = "timeout -k 2 \"$2\" sh -c \"$1\"; exit";
 /// labels and never becomes ready.
 pub struct HelperPod<'a> {
     pub name: &'a str,
-    pub release: &'a str,
+    pub target: &'a Target,
     pub claim: &'a str,
     /// The node that the volume is attached to, if known.
     pub machine: Option<&'a str>,
@@ -101,8 +102,8 @@ impl HelperPod<'_> {
     }
 
     fn labels(&self) -> Map<String, Value> {
-        let mut labels = unselected_labels(self.set);
-        labels.insert(VOLUME_READER_LABEL.to_owned(), json!(self.release));
+        let mut labels = unselected_labels(self.target, self.set);
+        labels.insert(VOLUME_READER_LABEL.to_owned(), json!(self.target.release));
         labels
     }
 
@@ -223,14 +224,15 @@ impl Stage {
 }
 
 /// Copies the broker pods' labels, since a policy may require some of them, but omits the
-/// StatefulSet's selector labels.
-pub(crate) fn unselected_labels(set: &Value) -> Map<String, Value> {
+/// StatefulSet's selector labels and any that would make the pod look like a part of the chart.
+pub(crate) fn unselected_labels(target: &Target, set: &Value) -> Map<String, Value> {
     let spec = &set["spec"];
     let pod_labels = &spec["template"]["metadata"]["labels"];
 
     let mut labels = pod_labels.as_object().cloned().unwrap_or_default();
     labels.retain(|key, _| spec["selector"]["matchLabels"].get(key).is_none());
-    labels.insert("app.kubernetes.io/managed-by".to_owned(), json!("mqctl"));
+    labels.retain(|key, _| *key != target.label && !is_tracking_key(key));
+    labels.extend(target.own_labels().as_object().cloned().unwrap_or_default());
     labels
 }
 

@@ -12,7 +12,7 @@ use super::annotations::BINDING_OF;
 use super::kubectl::VOLUME_READER_LABEL;
 use super::objects::{self, ObjectName, rabbitmq_cluster};
 use super::read::{Objects, Read};
-use super::target::{INSTANCE, Target};
+use super::target::{INSTANCE, RELEASE, Target};
 
 pub(crate) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
@@ -20,7 +20,10 @@ pub(crate) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Owner {
     /// mqctl, with the release name if the object records one.
-    Mqctl(Option<String>),
+    Mqctl {
+        release: Option<String>,
+        has_old_labels: bool,
+    },
     /// Helm or the operator, with the release name.
     Chart(String),
     Other,
@@ -39,7 +42,7 @@ impl Owner {
         let record_release = if label("owner") == Some("helm") { label("name") } else { None };
         let chart_release = operator_release.or(helm_release).or(helm_2_release).or(record_release);
 
-        // PVCs must not carry the usual labels, and a copied Secret may have lost them.
+        // Older PVCs never had the usual labels, and a copied Secret may have lost them.
         let is_by_mqctl = match label(MANAGED_BY) {
             Some(manager) => manager == "mqctl",
             None if chart_release.is_some() => false,
@@ -47,7 +50,9 @@ impl Owner {
         };
         // A binding's Secret belongs to the application, whatever its name.
         if is_by_mqctl && objects::annotation(object, BINDING_OF).is_none() {
-            return Self::Mqctl(label(VOLUME_READER_LABEL).or(label(INSTANCE)).map(str::to_owned));
+            let release = [RELEASE, VOLUME_READER_LABEL, INSTANCE].into_iter().find_map(label);
+            let has_old_labels = label(MANAGED_BY).is_some() && label(INSTANCE) == release;
+            return Self::Mqctl { release: release.map(str::to_owned), has_old_labels };
         }
 
         chart_release.map_or(Self::Other, |release| Self::Chart(release.to_owned()))
@@ -92,10 +97,16 @@ impl Owners {
         let owner = self.0.get(&(target.namespace.clone(), object.to_string()))?;
 
         Some(match owner {
-            None | Some(Owner::Mqctl(None)) => true,
-            Some(Owner::Mqctl(Some(release))) => *release == target.release,
+            None | Some(Owner::Mqctl { release: None, .. }) => true,
+            Some(Owner::Mqctl { release: Some(release), .. }) => *release == target.release,
             Some(Owner::Chart(release)) => *may_be_of_chart && *release == target.release,
             Some(Owner::Other) => false,
         })
+    }
+
+    /// Whether any of mqctl's objects for this release still has an earlier version's labels.
+    pub(crate) fn has_old_labels(&self, target: &Target) -> bool {
+        let old = Owner::Mqctl { release: Some(target.release.clone()), has_old_labels: true };
+        self.0.values().flatten().any(|owner| *owner == old)
     }
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::kubectl::{self, call, exec, patching};
 use super::objects::Kind;
 use super::op::{Effect, Op};
-use super::target::{INSTANCE, Target};
+use super::target::Target;
 use crate::system::process::StdinPart;
 use crate::text::shell;
 
@@ -18,10 +18,7 @@ pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Va
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": {
-            "name": name,
-            "labels": {INSTANCE: target.release, "app.kubernetes.io/managed-by": "mqctl"},
-        },
+        "metadata": {"name": name, "labels": target.own_labels()},
         "data": {"pods": pods.join("\n") + "\n"},
     })
 }

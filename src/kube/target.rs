@@ -6,11 +6,16 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::owner::MANAGED_BY;
 use crate::system::process::{Remote, Retry};
 use crate::text::Command;
 
-/// The label on objects that mqctl creates itself. Its value is the release name.
+/// The label that most charts put on their objects. Its value is the release name.
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
+
+/// The label with the release name on objects that mqctl creates itself. Earlier versions used
+/// [`INSTANCE`] and the chart's release label instead.
+pub(crate) const RELEASE: &str = "mqctl/release";
 
 /// The cluster, namespace and release that a run operates on. They're resolved at startup and
 /// passed to every child process.
@@ -146,12 +151,15 @@ impl Target {
         if self.labels_pods() { self.selector() } else { self.broker_selector.clone() }
     }
 
-    /// Returns the labels for objects that mqctl creates itself. They include the release label, so
-    /// that `selector` matches these objects along with the chart's.
+    /// Returns the labels for objects that mqctl creates itself. They must not include the chart's:
+    /// Argo CD 2 prunes anything with an Application's name in [`INSTANCE`] that isn't in Git.
     pub fn own_labels(&self) -> Value {
-        let mut labels = json!({INSTANCE: self.release, "app.kubernetes.io/managed-by": "mqctl"});
-        labels[&self.label] = self.release.as_str().into();
-        labels
+        json!({MANAGED_BY: "mqctl", RELEASE: self.release})
+    }
+
+    /// Returns the label selector for objects with [`Self::own_labels`].
+    pub(crate) fn own_selector(&self) -> String {
+        format!("{RELEASE}={}", self.release)
     }
 
     /// Returns the target as `CONTEXT/NAMESPACE/RELEASE`, for logs and scripts.

@@ -5,7 +5,7 @@ use crate::helm::manifest_diff::RESOURCE_POLICY;
 use crate::kube::kubectl;
 use crate::kube::objects::{Metadata, SecretObject, rabbitmq_cluster};
 use crate::kube::owner::MANAGED_BY;
-use crate::kube::target::{INSTANCE, Target};
+use crate::kube::target::{INSTANCE, RELEASE, Target};
 use crate::kube::tools::Tools;
 use crate::live::journal::Journal;
 
@@ -46,7 +46,7 @@ pub(crate) fn is_from_chart(secret: &Metadata, target: &Target) -> bool {
 /// has to confirm it.
 pub(crate) fn is_kept(secret: &Metadata, target: &Target, journal: &Journal) -> bool {
     let was_restored_by_recovery = secret.label(MANAGED_BY) == Some("mqctl")
-        && secret.label(INSTANCE) == Some(&target.release);
+        && secret.label(RELEASE).or(secret.label(INSTANCE)) == Some(&target.release);
 
     journal.replaced_secrets.contains(&secret.name)
         && secret.annotation(RESOURCE_POLICY) == Some("keep")

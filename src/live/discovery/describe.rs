@@ -63,7 +63,7 @@ fn discover(workload: &Workload, objects: &[Value], sources: &[Value]) -> Result
     let own_secret = workload.own_secret();
 
     let mut names = RenderedNames::from_stateful_set(set, broker, objects, release);
-    // A Service might select on `app: NAME` alone, so mqctl's objects must not carry that label.
+    // Without Helm, a label such as `app: NAME` might also be on another workload's objects.
     if !workload.has_helm_release {
         INSTANCE.clone_into(&mut names.release_label);
     }

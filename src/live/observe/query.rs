@@ -93,6 +93,7 @@ impl<'a> StateQuery<'a> {
         let mut queries = vec![by_name.get()];
         if self.lists_leftovers {
             queries.push(kubectl::list(target, "pods,persistentvolumeclaims,secrets"));
+            queries.push(kubectl::list_all(target, "secrets").with_labels(&target.own_selector()));
         }
         let reads = StateReads { queries, helm_list: self.asks_helm.then(|| helm::list(target)) };
         let (review, (objects, release)) =

@@ -328,8 +328,11 @@ fn pod(volumes: &Volumes<'_>) -> Value {
         "config.alpha.linkerd.io/proxy-enable-native-sidecar": "true",
     });
 
+    let mut labels = target.own_labels();
+    labels["mqctl/backup"] = json!(target.release);
+
     json!({
-        "metadata": {"labels": {"mqctl/backup": target.release}, "annotations": native_sidecars},
+        "metadata": {"labels": labels, "annotations": native_sidecars},
         "spec": {
             "serviceAccountName": BackupJob::name(&target.release),
             "restartPolicy": "Never",

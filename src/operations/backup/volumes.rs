@@ -57,7 +57,7 @@ impl Volumes<'_> {
         let Release { target, names, .. } = self.release;
         let mut pod = HelperPod {
             name: &names.volume_readers[ordinal],
-            release: &target.release,
+            target,
             claim: &names.claims[ordinal],
             machine: None,
             volume: &names.volume,

@@ -147,9 +147,12 @@ pub(crate) fn final_metadata(claim: &VolumeClaim) -> String {
 /// Renames a broker's claim. No pod may be using it, unless the claim has been deleted.
 pub(crate) fn set_aside(run: &Execution<'_>, manifest: &Value) -> Result<()> {
     let claim: VolumeClaim = objects::read(manifest)?;
+    let mut labels = run.plan.target.own_labels();
+    labels[OLD_VOLUME_OF] = run.plan.target.release.as_str().into();
+
     let metadata = json!({
         "name": BrokerVolume::new(&claim).old_claim(),
-        "labels": {OLD_VOLUME_OF: run.plan.target.release},
+        "labels": labels,
         "annotations": {FINAL_METADATA: final_metadata(&claim)},
     });
     rename(run, manifest, &metadata)

@@ -156,7 +156,7 @@ impl Recovery<'_> {
 
         let helper = HelperPod {
             name: &self.names.volume_readers[ordinal],
-            release: &self.target.release,
+            target: self.target,
             claim,
             // The broker's own pod may be gone by then, while its volume is still attached to the
             // node.

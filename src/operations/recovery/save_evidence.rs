@@ -39,7 +39,7 @@ pub(crate) fn plan(
 
 fn save(release: &Release, readings: &SavedReadings, impact: Impact, detail: &str) -> Step {
     let name = &release.names.evidence;
-    let manifest = readings.object(name, release.name()).to_string();
+    let manifest = readings.object(name, &release.target).to_string();
     Step::new(impact, Verb::WRITE, format!("ConfigMap {name}"), detail)
         .run(kubectl::apply(
             &release.target,

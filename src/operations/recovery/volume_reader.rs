@@ -193,7 +193,7 @@ fn helper_pod(
     let tag = state.volume_image().unwrap_or(&profile.image.tag);
     let helper = HelperPod {
         name: &names.volume_readers[ordinal],
-        release: &target.release,
+        target,
         claim: &names.claims[ordinal],
         machine,
         volume: &names.volume,

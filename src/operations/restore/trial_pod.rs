@@ -29,7 +29,7 @@ pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Optio
 
     let mut pod = HelperPod {
         name: &name,
-        release: release.name(),
+        target: &release.target,
         claim: "",
         machine: None,
         volume: &release.names.volume,

@@ -70,7 +70,7 @@ pub(crate) fn hold(world: &World) {
 /// refuses to overwrite the ConfigMap.
 pub(crate) fn hold_for_recovery(world: &World) {
     hold(world);
-    let labels = ["app.kubernetes.io/managed-by=mqctl", "app.kubernetes.io/instance=mq"];
+    let labels = ["app.kubernetes.io/managed-by=mqctl", "mqctl/release=mq"];
     world.namespace.kubectl(&[["label", "configmap/mq-hold"], labels].concat());
 }
 

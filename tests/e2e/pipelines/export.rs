@@ -91,8 +91,7 @@ fn objects(world: &World) -> BTreeMap<String, Value> {
         "statefulsets,services,configmaps,serviceaccounts,poddisruptionbudgets,networkpolicies";
     let mut objects = BTreeMap::new();
     for mut object in world.namespace.list(kinds) {
-        let is_journal = object["metadata"]["name"] == "mq-mqctl-journal";
-        if object["metadata"]["labels"]["app.kubernetes.io/instance"] != NAME || is_journal {
+        if object["metadata"]["labels"]["app.kubernetes.io/instance"] != NAME {
             continue;
         }
         let Value::Object(metadata) = object["metadata"].take() else { panic!("{object}") };

@@ -58,7 +58,7 @@ fn writes_one_private_archive_of_readable_files() {
     let files = files(&world);
     assert_snapshot!(run.output() + &files.keys().cloned().collect::<Vec<_>>().join("\n"), @"
     $ mqctl bundle prodmq --file b.tar.gz   [exit 0]
-    Saved b.tar.gz (19 files). Verdict: unhealthy
+    Saved b.tar.gz (20 files). Verdict: unhealthy
     bundle.json
     definitions.json
     doctor/01-helm-list.json
@@ -75,6 +75,7 @@ fn writes_one_private_archive_of_readable_files() {
     helm-version.txt
     kubernetes-version.json
     logs.txt
+    mqctl-objects.json
     objects.json
     profile.yaml
     used-secrets.json

@@ -8,6 +8,7 @@ mod families;
 mod gitops;
 mod operator;
 mod ordered_start;
+mod own_labels;
 mod pitfalls;
 mod references;
 mod rendered_names;

@@ -51,8 +51,8 @@ fn opens_and_tests_a_node_port() {
       <           "mqctl/started": "TICKS"
       <         },
       <         "labels": {
-      <           "app.kubernetes.io/instance": "prodmq",
-      <           "app.kubernetes.io/managed-by": "mqctl"
+      <           "app.kubernetes.io/managed-by": "mqctl",
+      <           "mqctl/release": "prodmq"
       <         },
       <         "name": "prodmq-mqctl",
       <         "namespace": "rabbitmq"
@@ -76,8 +76,8 @@ fn opens_and_tests_a_node_port() {
       <       "mqctl/exposed": "143d13a7a2dcbbb2"
       <     },
       <     "labels": {
-      <       "app.kubernetes.io/instance": "prodmq",
-      <       "app.kubernetes.io/managed-by": "mqctl"
+      <       "app.kubernetes.io/managed-by": "mqctl",
+      <       "mqctl/release": "prodmq"
       <     },
       <     "name": "prodmq-external",
       <     "namespace": "rabbitmq"
@@ -189,8 +189,8 @@ fn warns_if_the_load_balancer_does_not_answer() {
       <       "mqctl/exposed": "a12a6f3d58dcef36"
       <     },
       <     "labels": {
-      <       "app.kubernetes.io/instance": "prodmq",
-      <       "app.kubernetes.io/managed-by": "mqctl"
+      <       "app.kubernetes.io/managed-by": "mqctl",
+      <       "mqctl/release": "prodmq"
       <     },
       <     "name": "prodmq-external",
       <     "namespace": "rabbitmq"

@@ -1,5 +1,6 @@
 //! What a recorded call does to a three-broker release.
 
+use serde_json::Value;
 use stand_in::Call;
 
 pub(super) fn acquires_lease(call: &Call) -> bool {
@@ -20,6 +21,28 @@ pub(super) fn saves_evidence(call: &Call) -> bool {
 pub(super) fn checks_switch(call: &Call) -> bool {
     let reads_volume = call.stdin.contains("find_denied()");
     reads_volume || call.fits("*-mqctl-reader-*") || call.is_lease_call()
+}
+
+/// The objects that the call writes, except for those that mqctl writes in place of the chart or
+/// the user.
+pub(super) fn own_objects(call: &Call) -> Vec<Value> {
+    let writes = ["apply", "create", "replace"].contains(&call.verb());
+    if !writes || call.fits("*--field-manager helm*") {
+        return Vec::new();
+    }
+
+    let input = call.input();
+    let mut objects = input["items"].as_array().cloned().unwrap_or_else(|| vec![input]);
+    objects.retain(|object| {
+        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+        match object["kind"].as_str() {
+            None | Some("Namespace" | "StatefulSet") => false,
+            Some("Pod") => name.contains("-mqctl-"),
+            Some("PersistentVolumeClaim") => name.contains("-mqctl-") || name.contains("-old-"),
+            _ => object["metadata"]["labels"]["app.kubernetes.io/managed-by"] != "Helm",
+        }
+    });
+    objects
 }
 
 pub(super) fn deploys(call: &Call) -> bool {

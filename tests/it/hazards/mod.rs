@@ -117,6 +117,7 @@ impl Cell<'_> {
             crash(&run),
             self.change_without_lease(&run),
             Self::change_outside_plan(&run, &plan),
+            Self::mislabeled_object(&run),
             self.other_size(&run, &world),
             self.harm(&run, needs_name),
         ];
@@ -162,6 +163,19 @@ impl Cell<'_> {
 
         let unplanned = run.plan_changes().into_iter().find(|call| !is_planned(call))?;
         Some(format!("a change that the plan doesn't show: {}", unplanned.line()))
+    }
+
+    /// Argo CD 2 prunes whatever has an Application's label but isn't in Git.
+    fn mislabeled_object(run: &Transcript) -> Option<String> {
+        let calls = run.changes().into_iter().chain(&run.journal_calls);
+        let mislabeled = calls.flat_map(calls::own_objects).find(|object| {
+            let labels = &object["metadata"]["labels"];
+            labels["app.kubernetes.io/managed-by"] != "mqctl"
+                || !labels["mqctl/release"].is_string()
+                || !labels["app.kubernetes.io/instance"].is_null()
+                || !labels["release"].is_null()
+        })?;
+        Some(format!("a {} with the wrong labels: {}", mislabeled["kind"], mislabeled["metadata"]))
     }
 
     /// The release in each world has three brokers.

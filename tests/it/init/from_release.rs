@@ -327,36 +327,7 @@ fn creates_a_profile_from_a_stable_release() {
     23. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
     24. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
     25. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
-      < {
-      <   "apiVersion": "v1",
-      <   "items": [
-      <     {
-      <       "apiVersion": "coordination.k8s.io/v1",
-      <       "kind": "Lease",
-      <       "metadata": {
-      <         "annotations": {
-      <           "mqctl/machine": "MACHINE",
-      <           "mqctl/pid": "PID",
-      <           "mqctl/started": "TICKS"
-      <         },
-      <         "labels": {
-      <           "app.kubernetes.io/instance": "prodmq",
-      <           "app.kubernetes.io/managed-by": "mqctl",
-      <           "release": "prodmq"
-      <         },
-      <         "name": "prodmq-mqctl",
-      <         "namespace": "rabbitmq"
-      <       },
-      <       "spec": {
-      <         "acquireTime": "NOW",
-      <         "holderIdentity": "HOLDER",
-      <         "leaseDurationSeconds": 45,
-      <         "renewTime": "NOW"
-      <       }
-      <     }
-      <   ],
-      <   "kind": "List"
-      < }
+      < (the Lease)
     26. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
       < {
       <   "apiVersion": "v1",
@@ -377,9 +348,8 @@ fn creates_a_profile_from_a_stable_release() {
       <       "mqctl/profile": ""
       <     },
       <     "labels": {
-      <       "app.kubernetes.io/instance": "prodmq",
       <       "app.kubernetes.io/managed-by": "mqctl",
-      <       "release": "prodmq"
+      <       "mqctl/release": "prodmq"
       <     },
       <     "name": "prodmq-mqctl-credentials",
       <     "namespace": "rabbitmq"

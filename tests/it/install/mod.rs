@@ -58,8 +58,8 @@ fn first_install_uses_existing_secrets() {
       <           "mqctl/started": "TICKS"
       <         },
       <         "labels": {
-      <           "app.kubernetes.io/instance": "prodmq",
-      <           "app.kubernetes.io/managed-by": "mqctl"
+      <           "app.kubernetes.io/managed-by": "mqctl",
+      <           "mqctl/release": "prodmq"
       <         },
       <         "name": "prodmq-mqctl",
       <         "namespace": "rabbitmq"
@@ -90,8 +90,8 @@ fn first_install_uses_existing_secrets() {
       <           "mqctl/profile": "Zm9ybWF0OiAxCm5hbWVzcGFjZTogcmFiYml0bXEK"
       <         },
       <         "labels": {
-      <           "app.kubernetes.io/instance": "prodmq",
-      <           "app.kubernetes.io/managed-by": "mqctl"
+      <           "app.kubernetes.io/managed-by": "mqctl",
+      <           "mqctl/release": "prodmq"
       <         },
       <         "name": "prodmq-mqctl-credentials",
       <         "namespace": "rabbitmq"

@@ -43,7 +43,8 @@ fn helper_pod_mounts_its_volume_read_only() {
       "metadata": {
         "labels": {
           "app.kubernetes.io/managed-by": "mqctl",
-          "mqctl/reader": "prodmq"
+          "mqctl/reader": "prodmq",
+          "mqctl/release": "prodmq"
         },
         "name": "prodmq-mqctl-reader-1"
       },

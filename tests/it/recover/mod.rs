@@ -70,7 +70,7 @@ fn starts_the_newest_brokers_first_after_a_tie() {
        0.0s 37 queues, each with a leader, 1,204 messages
        0.0s Checked all queues
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/managed-by": "mqctl", "mqctl/release": "prodmq" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=false' pod/prodmq-0
     kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
     kubectl TARGET delete --ignore-not-found '--wait=false' configmap/prodmq-hold
@@ -241,11 +241,11 @@ fn forgets_a_lost_member_only_after_typed_consent() {
        0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages
        0.0s Checked all queues
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/managed-by": "mqctl", "mqctl/release": "prodmq" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=false' pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_members:forget {"broker":"rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local"}
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/managed-by": "mqctl", "mqctl/release": "prodmq" }, "name": "prodmq-hold" } }
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET delete --ignore-not-found '--wait=false' configmap/prodmq-hold
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
@@ -341,7 +341,7 @@ fn starts_the_only_khepri_volume_alone() {
        0.0s 37 queues, each with a leader, 1,204 messages
        0.0s Checked all queues
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/managed-by": "mqctl", "mqctl/release": "prodmq" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=false' pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_survivors:boot {"lost":["rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local","rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local"],"survivors":["rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local"]}
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_survivors:take_over {"lost":["rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local","rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local"],"survivors":["rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local"]}

@@ -13,6 +13,7 @@ use mqctl::diagnosis::outage::evidence::{
     BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource,
 };
 use mqctl::kube::objects;
+use mqctl::kube::target::Target;
 use mqctl::system::timestamp::Timestamp;
 
 const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/evidence");
@@ -387,11 +388,11 @@ mod kept {
 
     /// Writes the evidence to the cluster and reads it back.
     fn through_the_cluster(kept: &SavedReadings) -> SavedReadings {
-        let mut object = kept.object("q-mqctl-evidence", "q");
+        let mut object = kept.object("q-mqctl-evidence", &Target::default());
         object["metadata"]["resourceVersion"] = json!("7");
         let read = SavedReadings::read(&objects::read(&object).unwrap());
         assert_eq!(
-            read.object("q-mqctl-evidence", "q"),
+            read.object("q-mqctl-evidence", &Target::default()),
             object,
             "who writes in between is noticed by the version"
         );

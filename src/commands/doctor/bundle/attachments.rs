@@ -60,7 +60,7 @@ pub(super) fn fetch(context: &Context, snapshot: &Snapshot) -> Result<Vec<Attach
 }
 
 /// Pairs each query with the name of its output file.
-fn queries(snapshot: &Snapshot) -> [(&'static str, Query); 4] {
+fn queries(snapshot: &Snapshot) -> [(&'static str, Query); 5] {
     let target = &snapshot.target;
     let kinds = "configmaps,secrets,poddisruptionbudgets,networkpolicies";
     [
@@ -68,6 +68,10 @@ fn queries(snapshot: &Snapshot) -> [(&'static str, Query); 4] {
         // Without the selector, this could include objects from other applications in the
         // namespace.
         ("objects.json", kubectl::list_all(target, kinds).with_labels(&target.selector())),
+        (
+            "mqctl-objects.json",
+            kubectl::list_all(target, "configmaps,secrets").with_labels(&target.own_selector()),
+        ),
         (USED_SECRETS, kubectl::get(target, &used_secrets(snapshot))),
         ("events.json", kubectl::list_all(target, "events")),
     ]

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::ReadingSource;
 use super::broker_reading::{BrokerReading, MetadataStore};
 use crate::kube::objects::ConfigMap;
-use crate::kube::target::INSTANCE;
+use crate::kube::target::Target;
 use crate::system::timestamp::Timestamp;
 
 /// The ConfigMap key that holds the evidence.
@@ -137,7 +137,7 @@ impl SavedReadings {
     }
 
     /// Returns the ConfigMap, with nothing secret in it.
-    pub fn object(&self, name: &str, release: &str) -> Value {
+    pub fn object(&self, name: &str, target: &Target) -> Value {
         // ConfigMaps are more widely readable than Secrets, and a fingerprint could confirm a
         // guessed cookie.
         let mut saved = self.clone();
@@ -145,11 +145,10 @@ impl SavedReadings {
             reading.cookie = None;
         }
 
-        let labels = json!({INSTANCE: release, "app.kubernetes.io/managed-by": "mqctl"});
         let mut object = json!({
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": {"name": name, "labels": labels},
+            "metadata": {"name": name, "labels": target.own_labels()},
             "data": {KEY: serde_json::to_string(&saved).unwrap_or_default()},
         });
         if let Some(version) = &self.version {
@@ -190,7 +189,9 @@ mod tests {
             ..BrokerReading::default()
         };
         assert_eq!(
-            SavedReadings::read(&objects::read(&saved(good.clone()).object("e", "q")).unwrap()),
+            SavedReadings::read(
+                &objects::read(&saved(good.clone()).object("e", &Target::default())).unwrap()
+            ),
             saved(good.clone())
         );
 
@@ -202,7 +203,9 @@ mod tests {
             BrokerReading { pod: "$(id)".into(), ..good.clone() },
         ] {
             assert_eq!(
-                SavedReadings::read(&objects::read(&saved(bad.clone()).object("e", "q")).unwrap()),
+                SavedReadings::read(
+                    &objects::read(&saved(bad.clone()).object("e", &Target::default())).unwrap()
+                ),
                 SavedReadings::default(),
                 "{bad:?}"
             );
@@ -219,6 +222,8 @@ mod tests {
             cookie: Some("sha256:ca00fccfb408".into()),
             ..BrokerReading::default()
         };
-        assert!(!saved(reading).object("e", "q").to_string().contains("ca00fccfb408"));
+        assert!(
+            !saved(reading).object("e", &Target::default()).to_string().contains("ca00fccfb408")
+        );
     }
 }

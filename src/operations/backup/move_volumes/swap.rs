@@ -22,6 +22,7 @@ pub(super) fn new_claim(release: &Release, old: &VolumeClaim) -> Value {
     let storage = &release.profile.storage;
     let metadata = json!({
         "name": new_name(&old.metadata.name),
+        "labels": release.target.own_labels(),
         "annotations": {FINAL_METADATA: volumes::final_metadata(old)},
     });
     let spec = json!({

@@ -53,7 +53,8 @@ pub(crate) fn fetch_pull_secrets(
     let mut secrets = context.tools.read(&kubectl::get(&live.target, &names)).permitted()?;
     secrets.retain(|secret| secret["type"] == "kubernetes.io/dockerconfigjson");
     for secret in &mut secrets {
-        secret["metadata"] = json!({"name": secret["metadata"]["name"]});
+        secret["metadata"] =
+            json!({"name": secret["metadata"]["name"], "labels": live.target.own_labels()});
     }
     Ok(secrets)
 }

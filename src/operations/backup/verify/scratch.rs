@@ -44,7 +44,8 @@ pub(super) fn delete(target: &Target) -> Op {
 /// Fails if the namespace already exists.
 pub(super) fn create_namespace(target: &Target) -> Op {
     let mut namespace = kubectl::namespace(target);
-    namespace["metadata"]["labels"] = json!({LABEL: target.namespace});
+    namespace["metadata"]["labels"] = target.own_labels();
+    namespace["metadata"]["labels"][LABEL] = target.namespace.as_str().into();
     let create = kubectl::call(target, &["create", "--filename", "-"]);
     Op::unchecked(create.with_stdin(vec![StdinPart::Text(namespace.to_string())]))
 }
@@ -56,7 +57,7 @@ pub(super) fn create_pods(release: &Release, manifest: &Manifest, pull_secrets: 
     objects.push(json!({
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
-        "metadata": {"name": "isolate"},
+        "metadata": {"name": "isolate", "labels": release.target.own_labels()},
         "spec": {
             "podSelector": {},
             "policyTypes": ["Ingress", "Egress"],
@@ -78,7 +79,7 @@ fn claim(release: &Release, copy: &BrokerCopy) -> Value {
     json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": copy.pod},
+        "metadata": {"name": copy.pod, "labels": release.target.own_labels()},
         "spec": {
             "accessModes": ["ReadWriteOnce"],
             "storageClassName": release.profile.storage.class,
@@ -90,7 +91,7 @@ fn claim(release: &Release, copy: &BrokerCopy) -> Value {
 fn pod(release: &Release, manifest: &Manifest, copy: &BrokerCopy) -> Value {
     let mut pod = HelperPod {
         name: &copy.pod,
-        release: release.name(),
+        target: &release.target,
         claim: &copy.pod,
         machine: None,
         volume: &manifest.mount,

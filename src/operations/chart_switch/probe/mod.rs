@@ -71,7 +71,7 @@ pub(super) fn obstacle(
     let account = service_account(run, &template, pods);
     let helpers = names.volume_readers.iter().zip(pods);
     let manifests: Vec<Value> = helpers
-        .map(|(name, pod)| template.helper(name, &target.release, pod.node.as_deref(), account))
+        .map(|(name, pod)| template.helper(name, target, pod.node.as_deref(), account))
         .collect();
 
     // Even a failed call may have created some of the pods.
@@ -129,13 +129,13 @@ impl<'a> Template<'a> {
     fn helper(
         &self,
         name: &str,
-        release: &str,
+        target: &Target,
         node: Option<&str>,
         account: Option<&str>,
     ) -> Value {
         let mut pod = HelperPod {
             name,
-            release,
+            target,
             claim: "",
             machine: node,
             volume: "",

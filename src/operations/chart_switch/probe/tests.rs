@@ -21,7 +21,8 @@ fn stateful_set(mount_path: &str) -> Value {
 
 fn helper() -> Value {
     let set = stateful_set("/data");
-    Template::read(&set, "rabbitmq").unwrap().helper("reader-0", "q", Some("node-2"), None)
+    let target = Target { release: "q".to_owned(), ..Target::default() };
+    Template::read(&set, "rabbitmq").unwrap().helper("reader-0", &target, Some("node-2"), None)
 }
 
 fn verdict(status: Value, must_start: bool) -> Verdict {

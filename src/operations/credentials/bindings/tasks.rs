@@ -36,7 +36,7 @@ impl WriteBinding {
             "type": "servicebinding.io/rabbitmq",
             "metadata": {
                 "name": self.binding.name,
-                "labels": {"app.kubernetes.io/managed-by": "mqctl"},
+                "labels": release.own_labels(),
                 "annotations": {BINDING_OF: owner(release)},
             },
             "data": data,

@@ -13,7 +13,6 @@ use crate::engine::execution::Execution;
 use crate::kube::kubectl;
 use crate::kube::objects::{Kind, ObjectName};
 use crate::kube::op::Op;
-use crate::kube::owner::MANAGED_BY;
 use crate::kube::target::Target;
 use crate::operations::credentials::certificate;
 use crate::system::digest::sha256_prefix;
@@ -88,8 +87,10 @@ fn start_and_watch(run: &Execution<'_>, revision: &Revision) -> Result<Verdict> 
     let id = sha256_prefix([Secret::generate()?.reveal().as_bytes()], 8);
     let name = job_name(&run.plan.target).name;
     let secret_name = format!("{name}-{id}");
-    let labels = json!({MANAGED_BY: "mqctl", LABEL: id});
     let limit = run.plan.timeout.min(LIMIT);
+
+    let mut labels = run.plan.target.own_labels();
+    labels[LABEL] = id.as_str().into();
 
     let job = json!({
         "apiVersion": "batch/v1",
@@ -100,7 +101,7 @@ fn start_and_watch(run: &Execution<'_>, revision: &Revision) -> Result<Verdict> 
             "activeDeadlineSeconds": limit.as_secs() + 10,
             // Long enough to read a failed broker's log.
             "ttlSecondsAfterFinished": 60,
-            "template": revision.trial_pod(&id, &secret_name),
+            "template": revision.trial_pod(&run.plan.target, &id, &secret_name),
         },
     });
     let mut secret = json!({

@@ -6,7 +6,8 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::isolation;
-use crate::kube::{helper_pod, objects};
+use crate::kube::target::Target;
+use crate::kube::{gitops, helper_pod, objects};
 use crate::profile::Release;
 use crate::rabbitmq::plugins;
 
@@ -109,7 +110,7 @@ impl Revision {
     }
 
     /// The pod template. `secret` has the trial's files and credentials.
-    pub(super) fn trial_pod(&self, id: &str, secret: &str) -> Value {
+    pub(super) fn trial_pod(&self, target: &Target, id: &str, secret: &str) -> Value {
         let next = self.spec();
         let mut spec = json!({
             "restartPolicy": "Never",
@@ -137,11 +138,15 @@ impl Revision {
             .chain([json!({"name": "data", "emptyDir": {}})])
             .collect();
 
-        let mut labels = helper_pod::unselected_labels(&self.set);
+        let mut labels = helper_pod::unselected_labels(target, &self.set);
         labels.insert(LABEL.to_owned(), id.into());
 
         // An annotation may make a webhook inject files that the broker needs.
-        let annotations = &self.set["spec"]["template"]["metadata"]["annotations"];
+        let template = &self.set["spec"]["template"];
+        let mut annotations = template["metadata"]["annotations"].as_object().cloned();
+        if let Some(annotations) = &mut annotations {
+            annotations.retain(|key, _| !gitops::is_tracking_key(key));
+        }
         json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": spec})
     }
 
