@@ -15,7 +15,8 @@ else
 fi
 if [ "${MQCTL_E2E_MINIMAL:-}" != 1 ] && command -v go >/dev/null; then TEST_TOOLS+=(operator); fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
-ON_DEMAND=(argo-cd backup-stores book-tools cargo-deny chart-images client-image erlang prometheus rabbitmq-steps runners sops vm) # tests pass these to `prepare` as needed
+# Tests pass these to `prepare` as needed.
+ON_DEMAND=(argo-cd backup-stores book-tools cargo-deny chart-images client-image erlang flux prometheus rabbitmq-steps runners sops vm)
 declare -A KEYS=()
 
 part_files() { # PART : its input files and directories, in addition to parts/PART
@@ -24,6 +25,7 @@ part_files() { # PART : its input files and directories, in addition to parts/PA
     kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh lib/conda-packages.sh" ;;
     helm3 | helm4) echo lib/go-build.sh lib/conda-packages.sh ;;
     argo-cd | backup-stores | book-tools | helmfile | runners | sops | cargo-deny) echo lib/conda-packages.sh ;;
+    flux) echo flux lib/go-build.sh ;;
     operator) echo operator lib/go-build.sh image/docker-archive.py ;;
     pause) echo image/pause.c image/docker-archive.py ;;
     rabbitmq-*) echo lib/rabbitmq-image.sh lib/debian-packages.sh image/rootfs image/docker-archive.py ;;
