@@ -64,9 +64,9 @@ fn with_the_wizard(release: &mut Release) {
 
     volumes.bring_back(world);
     assert_held_back(world, &["mq-1", "mq-2"]);
-    let claims = claim_ids(world);
+    let claims = world.namespace.claim_ids();
     restore_redundancy(release);
-    assert_eq!(claim_ids(world), claims, "the old data is only set aside");
+    assert_eq!(world.namespace.claim_ids(), claims, "the old data is only set aside");
 }
 
 fn paused_survivor(release: &mut Release) {
@@ -281,7 +281,7 @@ fn last_hint(failed: &RunResult) -> &str {
 
 /// Runs the command that `--strategy auto` suggests instead of deciding, and returns it.
 fn give_up(world: &World) -> String {
-    let claims = claim_ids(world);
+    let claims = world.namespace.claim_ids();
     let refusal = world.mqctl(&AUTO).expect(78).assert_stderr(&["mqctl force-boot mq --broker"]);
 
     // A pipeline may repeat the command.
@@ -289,16 +289,8 @@ fn give_up(world: &World) -> String {
         let forced = run_last_hint(world, &refusal).expect(3);
         assert!(!forced.stderr.contains("data is missing"), "{}", forced.summary());
     }
-    assert_eq!(claim_ids(world), claims);
+    assert_eq!(world.namespace.claim_ids(), claims);
     last_hint(&refusal).to_owned()
-}
-
-fn claim_ids(world: &World) -> Vec<Value> {
-    let claims = world.namespace.list("persistentvolumeclaims");
-    claims
-        .iter()
-        .map(|it| json!([it["metadata"]["uid"], it["metadata"]["deletionTimestamp"]]))
-        .collect()
 }
 
 fn audit_without(release: &Release, lost: &[&'static str], may_lack_newest: bool) {

@@ -99,6 +99,14 @@ impl Namespace {
         pods
     }
 
+    /// Returns each claim's UID and deletion time. If they're unchanged, no claim was deleted.
+    pub(crate) fn claim_ids(&self) -> Vec<Value> {
+        let id = |claim: &Value| {
+            serde_json::json!([claim["metadata"]["uid"], claim["metadata"]["deletionTimestamp"]])
+        };
+        self.list("persistentvolumeclaims").iter().map(id).collect()
+    }
+
     /// Returns a broker's log, which is empty until its container starts.
     pub(crate) fn log(&self, pod: &str) -> String {
         let output = self.command(&["logs", pod]).output().expect("kubectl starts");
