@@ -31,6 +31,7 @@ mod discovery;
 mod documentation;
 mod drill;
 mod families;
+mod gitops;
 mod harness;
 #[path = "../hints.rs"]
 mod hints;
@@ -67,6 +68,7 @@ fn main() -> std::process::ExitCode {
         ("messages", messages::tests()),
         ("broker", broker::tests()),
         ("pipelines", pipelines::tests()),
+        ("gitops", gitops::tests()),
         ("soak", drill::soak::tests()),
         ("benches", benches::tests()),
     ])

@@ -48,16 +48,16 @@ const PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct Loss {
     /// The pods whose classic queues lose all their messages.
-    pub(super) classic_queues_of: BTreeSet<String>,
+    pub(crate) classic_queues_of: BTreeSet<String>,
     /// Other queues that lose all their messages.
-    pub(super) emptied: BTreeSet<String>,
+    pub(crate) emptied: BTreeSet<String>,
     /// Whether anything that was confirmed after the fault began may be lost, too.
-    pub(super) newest: bool,
+    pub(crate) newest: bool,
     /// Whether messages published after the traffic started may be lost, as when restoring a
     /// backup. Earlier ones must arrive, even if they were still in flight.
-    pub(super) later_messages: bool,
+    pub(crate) later_messages: bool,
     /// Whether all messages are lost, as in a rebuild.
-    pub(super) all_messages: bool,
+    pub(crate) all_messages: bool,
 }
 
 /// What the brokers have confirmed. Messages and declarations are numbered in one sequence.
@@ -180,7 +180,7 @@ impl Ledger {
     }
 
     /// The same ledger, for the time while these brokers are missing.
-    pub(super) fn avoiding(&self, pods: &[&'static str]) -> Self {
+    pub(crate) fn avoiding(&self, pods: &[&'static str]) -> Self {
         Self { avoided: pods.to_vec(), ..self.clone() }
     }
 

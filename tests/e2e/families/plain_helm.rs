@@ -10,7 +10,7 @@ use crate::harness::running::RunResult;
 use crate::harness::world::{NAME, World, merge};
 
 pub(crate) const PASSWORD: &str = "e2e0PlainHelmPassword0of32Letter";
-pub(super) const COOKIE: &str = "E2E0PLAIN0HELM0COOKIE0OF32LETTER";
+pub(crate) const COOKIE: &str = "E2E0PLAIN0HELM0COOKIE0OF32LETTER";
 
 /// Returns the `image` value for the public charts, which take the registry separately.
 pub(crate) fn image_values(repository: &str, tag: &str) -> Value {

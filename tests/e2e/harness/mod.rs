@@ -6,6 +6,7 @@ pub(crate) mod endpoints;
 pub(crate) mod environment;
 pub(crate) mod family;
 pub(crate) mod findings;
+pub(crate) mod gitops;
 pub(crate) mod kills;
 pub(crate) mod messages;
 pub(crate) mod namespace;
