@@ -139,7 +139,14 @@ pub struct Globals {
     /// State that Argo CD or Flux is paused, if mqctl can't check
     ///
     /// Only needed to stop brokers or recreate the StatefulSet. --confirm doesn't imply it.
-    #[arg(long, global = true, help_heading = "Confirmation")]
+    #[arg(
+        long,
+        global = true,
+        env = "MQCTL_GITOPS_PAUSED",
+        hide_env_values = true,
+        value_parser = switch(),
+        help_heading = "Confirmation"
+    )]
     pub gitops_paused: bool,
 
     /// Never prompt: use defaults, or fail if an answer is required

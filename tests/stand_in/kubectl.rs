@@ -139,7 +139,7 @@ fn apply(cluster: &Cluster, call: &Call) -> Reply {
     for object in Object::all_in(call.input()) {
         match (manager, object.kind.as_str()) {
             ("helm" | "argocd-controller" | "kustomize-controller", "StatefulSet") => {
-                start_stateful_set(cluster, object)
+                start_stateful_set(cluster, object);
             }
             ("helm", _) => take_over_for_helm(cluster, &object),
             (_, "Pod") => run_helper_pod(cluster, object),

@@ -66,7 +66,10 @@ impl Recovery<'_> {
             }
             Some(_) if can_create_missing_pods(self.input, &self.afterward) => {
                 steps.extend(self.recreate_stuck_pods());
-                steps.push(self.create_missing_pods());
+
+                let detail = "now, instead of one after the other; the StatefulSet is unchanged";
+                let create = Step::changes(Verb::CREATE, "the missing pods", detail);
+                steps.push(create.action(CreateMissingPods));
             }
             _ => {
                 // Remove any leftover force boot from the pods before the gate lets them start.
@@ -129,11 +132,6 @@ impl Recovery<'_> {
     fn scale_up(&self) -> Step {
         let step = Step::changes(Verb::START, "all brokers", "");
         start::start_first(self.state, step, self.names.pods.len())
-    }
-
-    fn create_missing_pods(&self) -> Step {
-        let detail = "now, instead of one after the other; the StatefulSet is unchanged";
-        Step::changes(Verb::CREATE, "the missing pods", detail).action(CreateMissingPods)
     }
 
     /// The StatefulSet is recreated because `podManagementPolicy` is immutable.

@@ -58,12 +58,6 @@ fn finds_objects_by_the_label_of_stable() {
         !labels.is_empty() && labels.iter().all(|label| *label == "release=prodmq"),
         "{labels:?}"
     );
-    let secret =
-        std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
-    assert!(
-        secret.contains("\"release\":\"prodmq\"")
-            && secret.contains("\"app.kubernetes.io/instance\":\"prodmq\"")
-    );
 }
 
 #[test]

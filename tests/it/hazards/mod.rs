@@ -41,6 +41,7 @@ columns![
     unfinished_restore,
     flux,
     argo_cd,
+    argo_cd_in_another_cluster,
     operator,
     protected_release,
     release_of_another_profile,

@@ -195,7 +195,7 @@ pub(super) fn flux() -> Hazard {
         });
         world.object("kustomizations.kustomize.toolkit.fluxcd.io.apps", &kustomization);
     };
-    undone_unless(cause, |call| call.line().contains(r#""suspend":true"#))
+    synced_unless(cause, |call| call.line().contains(r#""suspend":true"#))
 }
 
 pub(super) fn argo_cd() -> Hazard {
@@ -212,7 +212,22 @@ pub(super) fn argo_cd() -> Hazard {
         });
         world.object("applications.argoproj.io.shop", &application);
     };
-    undone_unless(cause, |call| call.line().contains(r#"skip-reconcile":"true""#))
+    synced_unless(cause, |call| call.line().contains(r#"skip-reconcile":"true""#))
+}
+
+/// Only its field manager gives it away, and mqctl can't see the Application.
+pub(super) fn argo_cd_in_another_cluster() -> Hazard {
+    let cause = |world: &World| {
+        change(world, SET, |set| {
+            set["metadata"]["managedFields"] = json!([{"manager": "argocd-controller"}]);
+        });
+    };
+    synced_unless(cause, |_| false)
+}
+
+fn synced_unless(cause: fn(&World), is_remedy: fn(&Call) -> bool) -> Hazard {
+    // A sync would start the brokers too.
+    Hazard { exempt: &["start"], ..undone_unless(cause, is_remedy) }
 }
 
 pub(super) fn operator() -> Hazard {

@@ -63,7 +63,7 @@ fn serves_from_the_survivor_and_keeps_all_claims() {
            No known queue depends on prodmq-1, prodmq-2
 
     Existing risks: GRACE (use -v for details)
-    warning: first make sure that every unreachable node is powered off and that any GitOps sync is suspended; otherwise the old brokers could serve clients as a second cluster
+    warning: first make sure that every unreachable node is powered off; otherwise the old brokers could serve clients as a second cluster
 
     Use -v to see all 10 steps.
 

@@ -13,6 +13,8 @@ const SET: &str = "statefulset.prodmq";
 const FIRST_POD: &str = "pod.prodmq-0";
 const LAST_CLAIM: &str = "persistentvolumeclaim.data-prodmq-2";
 
+type Obstacle = fn(&World);
+
 /// The first pod matches the StatefulSet's only revision.
 fn deadlock() -> World {
     let world = unmanaged_deadlock();
@@ -67,7 +69,7 @@ fn creates_the_pods_as_the_controller_would() {
 
 #[test]
 fn creates_no_pod_that_might_differ_from_the_controllers_or_lack_its_data() {
-    let obstacles: [(&str, fn(&World)); 8] = [
+    let obstacles: [(&str, Obstacle); 8] = [
         ("scaled down", |world| edit_object(world, SET, |set| set["spec"]["replicas"] = json!(2))),
         ("claim is gone", |world| world.remove(&format!("cluster/{LAST_CLAIM}"))),
         ("claim is pending", |world| {
