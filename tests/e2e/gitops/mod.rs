@@ -2,12 +2,17 @@
 //! may be deleted, no confirmed message may be lost, and the controller must be back in charge
 //! afterward.
 
+mod advice;
 mod deadlock;
+mod guide;
 mod release;
 mod suspension;
 
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [deadlock::tests(), suspension::tests()].into_iter().flatten().collect()
+    [deadlock::tests(), suspension::tests(), guide::tests(), advice::tests()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
