@@ -98,8 +98,8 @@ impl Course {
 
 fn resume(plan: &mut Plan, GitSync { object, is_within_reach, .. }: &GitSync) {
     if !is_within_reach {
-        let reminder = format!("If {object} is paused, it can now be resumed: ");
-        plan.next_steps.push(text![reminder, object.command(false)]);
+        let reminder = format!("If {object} is paused, ask someone with access to resume it:");
+        plan.next_steps.extend([reminder.into(), text!["  ", object.command(false)]]);
         return;
     }
 
@@ -140,7 +140,7 @@ pub(super) fn check(context: &Context, plan: &mut Plan) -> Result<(), Failure> {
     for GitSync { object, state, .. } in &plan.unpaused {
         if *state == SyncState::Active {
             let message =
-                format!("{object} would undo these steps, and you aren't allowed to suspend it");
+                format!("{object} would undo these steps, and you aren't allowed to pause it");
             return Err(refusal(message).hint(how_to_pause(object)).hint(TRY_AGAIN));
         }
         if !context.globals.gitops_paused {
@@ -167,10 +167,28 @@ pub(super) fn require_statement(context: &Context, plan: &Plan) -> Result<()> {
 
         output::print_status_always(text![message, ". To pause it: ", how_to_pause(object)]);
         if !prompt::confirm("Is it paused? [y/N]")? {
-            return Err(Failure::new(ErrorKind::Declined, "nothing was changed").into());
+            let declined = Failure::new(ErrorKind::Declined, "nothing was changed");
+            return Err(declined.hint("pause it, then run the same command again").into());
         }
     }
     Ok(())
+}
+
+/// Fails if the StatefulSet wants these stopping pods back, because then the user's statement was
+/// wrong.
+pub(super) fn require_scaled_down(run: &Execution<'_>, pods: &[String]) -> Result<()> {
+    let Plan { unpaused, names, .. } = run.plan;
+    let Some(GitSync { object, .. }) = unpaused.first() else { return Ok(()) };
+
+    let replicas = wait::observe(run, &[])?.0.map_or(0, |set| set.replicas as usize);
+    if !names.pods.iter().take(replicas).any(|pod| pods.contains(pod)) {
+        return Ok(());
+    }
+
+    let message =
+        format!("the StatefulSet was scaled up again, so {object} is probably not paused");
+    let failure = Failure::new(ErrorKind::Mismatch, message).code(ErrorCode::GitOps);
+    Err(failure.hint(how_to_pause(object)).hint(TRY_AGAIN).into())
 }
 
 const TRY_AGAIN: &str = "then run the same command again";
@@ -180,7 +198,7 @@ fn refusal(message: String) -> Failure {
 }
 
 fn how_to_pause(object: &SyncObject) -> Text {
-    object.command(true).comment("for someone with access to it")
+    object.command(true).comment("ask someone with access to run this; the namespace may differ")
 }
 
 #[derive(Debug)]

@@ -131,11 +131,12 @@ pub(super) fn require_supported_version(state: &ClusterState) -> Result<(), Fail
 /// deploys the objects.
 pub(crate) fn deployed_from_git(state: &ClusterState, profile: &str) -> Option<Failure> {
     let sync = state.sync_marks().pop().filter(|_| state.release.is_missing())?;
-    let failure = refusal(ErrorCode::Ownership, &format!("{sync} deploys `{profile}`"))
-        .hint(mqctl!["export", profile, "values"].comment("prints the values to commit"))
-        .hint(
-            mqctl!["install", profile, "--without-chart"]
-                .comment("applies the rest of the profile"),
-        );
+    let failure =
+        refusal(ErrorCode::GitOps, &format!("{sync} manages this release, so change it in Git"))
+            .hint(mqctl!["export", profile, "values"].comment("prints the values to commit"))
+            .hint(
+                mqctl!["install", profile, "--without-chart"]
+                    .comment("applies the rest of the profile"),
+            );
     Some(failure)
 }

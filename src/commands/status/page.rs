@@ -100,7 +100,9 @@ impl StatusReport<'_> {
         let revision = match self.state.release.get() {
             Some(release) => format!("revision {}, {}", release.revision, release.status),
             None if !self.state.release.is_missing() => "revision unknown".to_owned(),
-            None if profile.discovered.is_some() => "without Helm".to_owned(),
+            None if profile.discovered.is_some() || self.state.stateful_set.is_some() => {
+                "without Helm".to_owned()
+            }
             None => "no release".to_owned(),
         };
         format!("{} · RabbitMQ {version}{store} · {revision}", profile.chart_title())

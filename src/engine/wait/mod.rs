@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::Condition;
 use super::execution::{CONTINUE, Execution, timed_out};
+use super::gitops;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::helper_pod::{self, Stage};
@@ -231,6 +232,7 @@ fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
             pod.state = PodState::Terminating;
             run.progress.broker(&milestones::update_for(&pod));
         }
+        gitops::require_scaled_down(run, pods)?;
         Ok(Some(remaining.is_empty()))
     })?;
 

@@ -199,14 +199,15 @@ fn before_chart(
     };
 
     let install = mqctl!["install", change.release.profile.name, "--without-chart"];
+    let export = mqctl!["export", change.release.profile.name, "values"];
     let outline = Plan {
         no_change_message: text![
             "The Secrets already exist. Deploy the chart, then run ",
             install.clone()
         ],
         next_steps: vec![
-            "Stored the Secrets. Deploy the chart before you continue.".into(),
-            text!["Next: ", install],
+            text!["Stored the Secrets. Now deploy the chart with the output of: ", export],
+            text!["Then run this again: ", install],
         ],
         ..outline(change, warnings)
     };

@@ -81,7 +81,7 @@ fn the_release_name_does_not_say_that_an_unseen_application_is_paused() {
 
     error: mqctl can't tell whether Argo CD Application `shop` is paused; nothing was changed
     hint: kubectl --namespace argocd patch applications.argoproj.io/shop --field-manager mqctl --type merge --patch '{"metadata":{"annotations":{"argocd.argoproj.io/skip-reconcile":"true"}}}'
-          # for someone with access to it
+          # ask someone with access to run this; the namespace may differ
     hint: once it's paused, run the same command with --gitops-paused
     see: mqctl explain GITOPS
     "#);
@@ -90,7 +90,7 @@ fn the_release_name_does_not_say_that_an_unseen_application_is_paused() {
     assert!(stop.stdout.contains("Keep Argo CD Application `shop` paused"), "{stop}");
 
     let start = world.run(&["start", "prodmq", "--yes"]).assert_exit(0);
-    assert!(start.stdout.contains("it can now be resumed: kubectl"), "{start}");
+    assert!(start.stdout.contains("ask someone with access to resume it:\n  kubectl"), "{start}");
 }
 
 #[test]
@@ -104,6 +104,16 @@ fn asks_whether_an_unseen_application_is_paused() {
         assert_eq!(read_until_exit(session).1, code);
         assert_eq!(world.count_calls("* scale *") > 0, code == 0);
     }
+}
+
+#[test]
+fn a_stop_notices_that_the_statement_was_wrong() {
+    let world = out_of_sight(unmanaged_release());
+    world.respond("kubectl * scale *", 0, "", "");
+
+    let run = world.run(&[&STOP[..], &["--gitops-paused"]].concat()).assert_exit(78);
+    assert!(run.stderr.contains("is probably not paused"), "{run}");
+    assert!(run.hint().contains(SKIP_RECONCILE), "{run}");
 }
 
 #[test]
@@ -131,7 +141,7 @@ fn no_statement_overrides_an_application_that_was_seen_to_be_active() {
 
     let stop = [&STOP[..], &["--gitops-paused"]].concat();
     let refusal = assert_refusal(&world.run(&stop), 78);
-    assert!(refusal.contains("you aren't allowed to suspend it"), "{refusal}");
+    assert!(refusal.contains("you aren't allowed to pause it"), "{refusal}");
 
     edit_object(&world, APPLICATION, |it| {
         it["metadata"]["annotations"][SKIP_RECONCILE] = json!("true");
@@ -213,11 +223,11 @@ fn nothing_suggests_adopting_what_argo_cd_deploys() {
     let refusal = assert_refusal(&world.run(&["upgrade", "prodmq", "--yes"]), 78);
     assert_snapshot!(refusal, @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: Argo CD Application `shop` deploys `prodmq`; nothing was changed
+    error: Argo CD Application `shop` manages this release, so change it in Git; nothing was changed
     hint: mqctl export prodmq values
           # prints the values to commit
     hint: mqctl install prodmq --without-chart
           # applies the rest of the profile
-    see: mqctl explain OWNERSHIP
+    see: mqctl explain GITOPS
     ");
 }

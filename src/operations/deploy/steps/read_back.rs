@@ -121,7 +121,7 @@ impl Task for CompareWithProfile {
         let input = DriftInput { release, state: &state, answers, definitions: None };
         let differences = input.unmet();
         if !differences.is_empty() {
-            return Err(mismatch(release, &differences).into());
+            return Err(mismatch(release, &state, &differences).into());
         }
         self.require_nothing_skipped(input)?;
 
@@ -204,7 +204,7 @@ fn ask_brokers(run: &Execution<'_>, release: &Release) -> Result<Vec<BrokerStatu
     statuses.map_err(|reason| timed_out(reason).into())
 }
 
-fn mismatch(release: &Release, differences: &[Difference]) -> Failure {
+fn mismatch(release: &Release, state: &ClusterState, differences: &[Difference]) -> Failure {
     let messages: Vec<&str> =
         differences.iter().map(|difference| difference.message.as_str()).collect();
     let message = format!("`{}` differs from its profile: {}", release.name(), messages.join("; "));
@@ -213,6 +213,13 @@ fn mismatch(release: &Release, differences: &[Difference]) -> Failure {
     } else {
         ErrorKind::Mismatch
     };
+
+    if let Some(sync) = state.sync_marks().pop().filter(|_| kind == ErrorKind::Mismatch) {
+        let export = mqctl!["export", release.profile.name, "values"];
+        return Failure::new(kind, message)
+            .hint(export.comment("commit these values, if you haven't yet"))
+            .hint(format!("wait for {sync} to sync, then run the same command again"));
+    }
 
     let mut hints: Vec<Text> =
         differences.iter().map(|difference| difference.remedy.text()).collect();
