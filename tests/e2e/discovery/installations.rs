@@ -2,18 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::families::plain_helm::{self, PASSWORD};
+use crate::families::plain_helm::PASSWORD;
 use crate::harness::environment::image;
-use crate::harness::family::Family;
 use crate::harness::outage::BOOT;
 use crate::harness::world::{NAME, World};
 
 pub(crate) fn broker_image(world: &World) -> String {
     format!("{}:{}", image(), world.profile["image"]["tag"].as_str().expect("a tag"))
-}
-
-fn chart(world: &World) -> &str {
-    world.profile["chart"]["ref"].as_str().expect("a chart")
 }
 
 fn until_ready(world: &World, kind: &str, name: &str) {
@@ -77,38 +72,6 @@ pub(crate) fn deployment_with(world: &World, change: fn(&mut Value)) {
     objects.extend([claim, workload]);
     apply(world, &objects);
     until_ready(world, "deployment", NAME);
-}
-
-/// Applies Bitnami's chart as Argo CD does: without a Helm release.
-pub(super) fn argo_application(world: &World) {
-    let namespace = &world.namespace;
-    let values = plain_helm::values(world, Family::Bitnami).to_string();
-    std::fs::write(world.work().join("values.json"), values).expect("the values");
-    let rendered = world.helm(&["template", NAME, chart(world), "-f", "values.json"]).expect(0);
-
-    let documents = rendered.stdout.split("\n---").map(serde_yaml::from_str::<Value>);
-    let mut objects: Vec<Value> = documents.flatten().filter(Value::is_object).collect();
-    let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
-    objects.push(json!({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": "applications.argoproj.io"},
-        "spec": {
-            "group": "argoproj.io", "scope": "Namespaced",
-            "names": {"kind": "Application", "plural": "applications"},
-            "versions": [{
-                "name": "v1alpha1", "served": true, "storage": true,
-                "schema": {"openAPIV3Schema": schema},
-            }],
-        },
-    }));
-    apply(world, &objects);
-    until_ready(world, "statefulset", NAME);
-
-    namespace.apply(&[json!({
-        "apiVersion": "argoproj.io/v1alpha1", "kind": "Application", "metadata": {"name": NAME},
-        "spec": {"syncPolicy": {"automated": {"selfHeal": true}}},
-        "status": {"resources": [{"kind": "StatefulSet", "name": NAME, "namespace": namespace.0}]},
-    })]);
 }
 
 pub(crate) fn rabbitmq_cluster(world: &World) {

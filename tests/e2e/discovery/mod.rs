@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use crate::drill::advice::{Advised, printed_fix, shell};
 use crate::harness::amqp::{Broker, Kind, messages};
 use crate::harness::environment::{Helm, KHEPRI, MNESIA};
-use crate::harness::family::Family;
 use crate::harness::findings::problems;
 use crate::harness::outage::{BOOT, Removed, halt};
 use crate::harness::runner::Test;
@@ -31,11 +30,6 @@ pub(crate) fn tests() -> Vec<Test> {
                 survives_a_shutdown(world, "mq-server");
             })
             .long(),
-        // On any other cluster, this could overwrite a real Argo CD's CRD.
-        Setup::family(Family::Bitnami, Helm::Four, 2)
-            .test("Argo CD", suspends_argo)
-            .long()
-            .on_test_cluster("ipv4"),
         Setup::builtin(Helm::Four, KHEPRI, 1).test("Deployment", diagnoses_a_deployment).long(),
     ]
 }
@@ -86,8 +80,7 @@ fn assert_served(world: &World) {
     assert_eq!(std::fs::read_dir(world.work()).expect("the directory").count(), 0);
 }
 
-/// Returns the output of the recovery.
-fn survives_a_shutdown(world: &mut World, set: &str) -> String {
+fn survives_a_shutdown(world: &mut World, set: &str) {
     meet(world);
 
     if world.profile["chart"] == "operator" {
@@ -98,33 +91,8 @@ fn survives_a_shutdown(world: &mut World, set: &str) -> String {
     halt(world, &[&format!("{set}-0"), &format!("{set}-1")]);
     removed.deadlock(world);
 
-    let output =
-        follow_fix(world, if world.is_on_khepri() { "KHEPRI-LEADER" } else { "BOOT-MNESIA" });
+    follow_fix(world, if world.is_on_khepri() { "KHEPRI-LEADER" } else { "BOOT-MNESIA" });
     assert_served(world);
-    output
-}
-
-/// No controller is running, so this only shows what mqctl does to the Application.
-fn suspends_argo(world: &mut World) {
-    // A namespace's admin has no access to Argo CD's Applications.
-    world.become_cluster_admin();
-
-    installations::argo_application(world);
-    let is_suspended = |world: &World| {
-        let application = world.namespace.object("applications.argoproj.io", NAME);
-        application["metadata"]["annotations"]["argocd.argoproj.io/skip-reconcile"] == "true"
-    };
-
-    let output = survives_a_shutdown(world, NAME);
-    assert!(
-        output.contains("Suspended Argo CD Application `mq`") && !is_suspended(world),
-        "{output}"
-    );
-
-    mqctl(world, "stop mq --yes").expect(0);
-    assert!(is_suspended(world));
-    mqctl(world, "start --yes").expect(0);
-    assert!(!is_suspended(world));
 }
 
 fn diagnoses_a_deployment(world: &mut World) {

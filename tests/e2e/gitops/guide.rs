@@ -1,4 +1,4 @@
-//! The guide to GitOps, with the files in `examples/`.
+//! Follows `docs/gitops.md`, with the files in `examples/`.
 
 use std::fs;
 
