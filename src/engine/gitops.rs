@@ -36,6 +36,11 @@ pub(super) fn add_steps(plan: &mut Plan, syncs: Vec<GitSync>) {
     protect_volumes(plan);
 
     for sync in syncs {
+        if changes_release(plan) {
+            leave_to_git(plan, sync);
+            continue;
+        }
+
         let must_pause =
             course.needs_pause && matches!(sync.state, SyncState::Active | SyncState::Unknown);
         if must_pause && sync.is_within_reach {
@@ -59,6 +64,24 @@ pub(super) fn add_steps(plan: &mut Plan, syncs: Vec<GitSync>) {
         if must_pause && !sync.is_within_reach {
             plan.unpaused.push(sync);
         }
+    }
+}
+
+/// Whether the plan deploys something that isn't in Git, unlike a recovery that redeploys the same
+/// values.
+fn changes_release(plan: &Plan) -> bool {
+    let mut ops = plan.steps.iter().flat_map(|step| step.ops(&plan.target, &plan.names));
+    plan.deploy_options.is_some() && ops.any(|op| matches!(op.effect(), Effect::Deploys { .. }))
+}
+
+/// The next sync would revert the change, which may drop a member or downgrade RabbitMQ. Only the
+/// user knows when Git has caught up, so pausing and resuming are both up to them.
+fn leave_to_git(plan: &mut Plan, sync: GitSync) {
+    let reminder = format!("Make the same change in Git, and only then resume {}:", sync.object);
+    plan.next_steps.extend([reminder.into(), text!["  ", sync.object.command(false, None)]]);
+
+    if matches!(sync.state, SyncState::Active | SyncState::Unknown) {
+        plan.unpaused.push(sync);
     }
 }
 
@@ -99,7 +122,7 @@ impl Course {
 fn resume(plan: &mut Plan, GitSync { object, is_within_reach, .. }: &GitSync) {
     if !is_within_reach {
         let reminder = format!("If {object} is paused, ask someone with access to resume it:");
-        plan.next_steps.extend([reminder.into(), text!["  ", object.command(false)]]);
+        plan.next_steps.extend([reminder.into(), text!["  ", object.command(false, None)]]);
         return;
     }
 
@@ -139,9 +162,12 @@ fn protect_volumes(plan: &mut Plan) {
 pub(super) fn check(context: &Context, plan: &mut Plan) -> Result<(), Failure> {
     for GitSync { object, state, .. } in &plan.unpaused {
         if *state == SyncState::Active {
-            let message =
-                format!("{object} would undo these steps, and you aren't allowed to pause it");
-            return Err(refusal(message).hint(how_to_pause(object)).hint(TRY_AGAIN));
+            let message = if changes_release(plan) {
+                format!("{object} would revert this change unless it's paused")
+            } else {
+                format!("{object} would undo these steps, and you aren't allowed to pause it")
+            };
+            return Err(refusal(message).hint(how_to_pause(plan, object)).hint(TRY_AGAIN));
         }
         if !context.globals.gitops_paused {
             let warning = format!("{object} may undo these steps unless it's paused");
@@ -162,10 +188,10 @@ pub(super) fn require_statement(context: &Context, plan: &Plan) -> Result<()> {
         let message = format!("mqctl can't tell whether {object} is paused");
         if context.interactivity == Interactivity::NonInteractive {
             let state_it = "once it's paused, run the same command with --gitops-paused";
-            return Err(refusal(message).hint(how_to_pause(object)).hint(state_it).into());
+            return Err(refusal(message).hint(how_to_pause(plan, object)).hint(state_it).into());
         }
 
-        output::print_status_always(text![message, ". To pause it: ", how_to_pause(object)]);
+        output::print_status_always(text![message, ". To pause it: ", how_to_pause(plan, object)]);
         if !prompt::confirm("Is it paused? [y/N]")? {
             let declined = Failure::new(ErrorKind::Declined, "nothing was changed");
             return Err(declined.hint("pause it, then run the same command again").into());
@@ -188,7 +214,7 @@ pub(super) fn require_scaled_down(run: &Execution<'_>, pods: &[String]) -> Resul
     let message =
         format!("the StatefulSet was scaled up again, so {object} is probably not paused");
     let failure = Failure::new(ErrorKind::Mismatch, message).code(ErrorCode::GitOps);
-    Err(failure.hint(how_to_pause(object)).hint(TRY_AGAIN).into())
+    Err(failure.hint(how_to_pause(run.plan, object)).hint(TRY_AGAIN).into())
 }
 
 const TRY_AGAIN: &str = "then run the same command again";
@@ -197,8 +223,11 @@ fn refusal(message: String) -> Failure {
     Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::GitOps)
 }
 
-fn how_to_pause(object: &SyncObject) -> Text {
-    object.command(true).comment("ask someone with access to run this; the namespace may differ")
+fn how_to_pause(plan: &Plan, object: &SyncObject) -> Text {
+    let until_started = Some(&plan.target).filter(|_| !changes_release(plan));
+    object
+        .command(true, until_started)
+        .comment("ask someone with access to run this; the namespace may differ")
 }
 
 #[derive(Debug)]

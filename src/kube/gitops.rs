@@ -112,11 +112,7 @@ impl SyncObject {
     /// Uses our own field manager, because a Kustomization that created this object would remove
     /// fields owned by `kubectl`.
     fn call(&self, target: &Target, is_suspended: bool, flags: &[&str]) -> CommandSpec {
-        let mut patch = self.patch(is_suspended);
-        patch["metadata"]["annotations"][SUSPENDED_FOR] =
-            json!(is_suspended.then(|| owner(target)));
-
-        let (subject, patch) = (self.subject(), patch.to_string());
+        let (subject, patch) = (self.subject(), self.patch(is_suspended, Some(target)));
         let args =
             ["patch", &subject, "--field-manager", "mqctl", "--type", "merge", "--patch", &patch];
         let target = Target { namespace: self.namespace.clone(), ..target.clone() };
@@ -124,29 +120,30 @@ impl SyncObject {
     }
 
     /// The command that suspends or resumes it by hand. It names no kube context, because it may be
-    /// for somebody else to run, or for another cluster.
-    pub(crate) fn command(&self, is_suspended: bool) -> Command {
-        let mut patch = self.patch(is_suspended);
-        if !is_suspended {
-            patch["metadata"]["annotations"][SUSPENDED_FOR] = Value::Null;
-        }
-
+    /// for somebody else to run, or for another cluster. mqctl resumes an object that was suspended
+    /// for a `release` once its brokers are running again.
+    pub(crate) fn command(&self, is_suspended: bool, release: Option<&Target>) -> Command {
+        let patch = self.patch(is_suspended, release);
         Command::new(["kubectl", "--namespace", &self.namespace, "patch", &self.subject()]).args([
             "--field-manager",
             "mqctl",
             "--type",
             "merge",
             "--patch",
-            &patch.to_string(),
+            &patch,
         ])
     }
 
-    fn patch(&self, is_suspended: bool) -> Value {
-        if self.kind == SyncKind::Application {
+    fn patch(&self, is_suspended: bool, release: Option<&Target>) -> String {
+        let mut patch = if self.kind == SyncKind::Application {
             json!({"metadata": {"annotations": {SKIP_RECONCILE: is_suspended.then_some("true")}}})
         } else {
             json!({"spec": {"suspend": is_suspended.then_some(true)}})
-        }
+        };
+
+        let owner = release.filter(|_| is_suspended).map(owner);
+        patch["metadata"]["annotations"][SUSPENDED_FOR] = json!(owner);
+        patch.to_string()
     }
 
     /// Interprets the object as the API server returns it.

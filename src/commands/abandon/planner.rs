@@ -94,7 +94,8 @@ pub(super) fn undo(
         repairs.extend(bring_back_stopped_brokers(live, statuses));
 
         // If the brokers can't start, `next_steps` suggests a command that explains why.
-        match restarts_brokers(live).then(|| stop::start(live, timeout)) {
+        let needs_start = restarts_brokers(live) || (live.is_sync_suspended() && is_whole(live));
+        match needs_start.then(|| stop::start(live, timeout)) {
             Some(Ok(start)) => repairs.extend(start.steps),
             _ if live.operation().is_some() => repairs.extend(start::withdraw_announcement(live)),
             _ => {}
@@ -179,6 +180,10 @@ fn running_helm_warning(live: &Live) -> Option<Text> {
     let warning =
         format!("the release is `{}`, so make sure Helm isn't still running", pending.status);
     (!is_holder_dead).then(|| warning.into())
+}
+
+fn is_whole(live: &Live) -> bool {
+    live.stateful_set.as_ref().is_some_and(|set| set.replicas == live.size() && set.all_ready())
 }
 
 fn is_being_uninstalled(live: &Live) -> bool {

@@ -34,6 +34,11 @@ impl ClusterState {
         SyncKind::VARIANTS.iter().filter_map(mark).collect()
     }
 
+    /// Whether Argo CD or Flux is waiting for mqctl to resume it.
+    pub(crate) fn is_sync_suspended(&self) -> bool {
+        self.git_syncs.iter().any(|sync| sync.state == SyncState::SuspendedByMqctl)
+    }
+
     /// The kind and metadata of the RabbitmqCluster or the workload, which an operation may have
     /// temporarily deleted.
     fn applied_object(&self) -> Option<(String, Metadata)> {

@@ -214,6 +214,6 @@ fn delete_kept_secrets(context: &Context, live: &Live) -> Result<Vec<Step>> {
 pub(crate) fn suspension_notice(live: &Live) -> Option<Text> {
     let sync = &live.git_syncs.iter().find(|sync| sync.state != SyncState::Paused)?.object;
     let name = &live.release().profile.name;
-    let notice = format!("{sync} is still suspended. Remove {name} from Git, then run: ");
-    Some(text![notice, sync.command(false)])
+    let notice = format!("{sync} has to stay paused. Remove {name} from Git, then run: ");
+    Some(text![notice, sync.command(false, None)])
 }

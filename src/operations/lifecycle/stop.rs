@@ -10,7 +10,6 @@ use crate::engine::report::ready_line;
 use crate::engine::{Condition, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::kube::gitops::SyncState;
 use crate::live::Live;
 use crate::live::refusals::{refusal, require_installed};
 use crate::operations::brokers::login::log_in;
@@ -85,8 +84,11 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
         let secret = CredentialsSecret::new(release, live);
         steps.extend(store::apply_password(&secret, live));
     }
-    let is_suspended = live.git_syncs.iter().any(|sync| sync.state == SyncState::SuspendedByMqctl);
-    if !steps.is_empty() || !set.all_ready() || live.is_operator_paused() || is_suspended {
+    if !steps.is_empty()
+        || !set.all_ready()
+        || live.is_operator_paused()
+        || live.is_sync_suspended()
+    {
         let booting = start::unready(live, names);
         let (object, detail) = start::describe_boot(&booting, names, timeout);
         let boot = Step::reads(Verb::WAIT_FOR, object, detail).wait(Condition::AllReady);

@@ -6,6 +6,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::release::Release;
+use super::suspension::{first_hint, refused, run_as_admin};
 use crate::harness::environment::{Helm, MNESIA};
 use crate::harness::gitops::{Controller, Tool};
 use crate::harness::runner::Test;
@@ -77,6 +78,14 @@ fn with_flux(world: &World) {
     drop(release.ledger.start_traffic());
     world.mqctl(&WITHOUT_CHART).expect(0);
     release.assert_intact();
+
+    // Flux would remove the new broker again, and the cluster would lose its majority.
+    world.become_cluster_admin();
+    let scale = ["scale", NAME, "2", "--yes"];
+    run_as_admin(world, first_hint(&refused(world.mqctl(&scale))));
+    let scaled = world.mqctl(&scale).expect(0);
+    assert!(scaled.stdout.contains("Make the same change in Git"), "{}", scaled.summary());
+    assert_eq!(flux.namespace.object("helmrelease", NAME)["spec"]["suspend"], true);
 }
 
 /// Creates the Secrets, exports the values and publishes the chart. Returns the example file with

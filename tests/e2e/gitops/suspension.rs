@@ -219,12 +219,12 @@ fn give_up(world: &World, tool: Tool) {
 }
 
 #[track_caller]
-fn refused(ran: RunResult) -> RunResult {
+pub(super) fn refused(ran: RunResult) -> RunResult {
     ran.expect(78).assert_stderr(&["GITOPS"])
 }
 
 #[track_caller]
-fn first_hint(failed: &RunResult) -> &str {
+pub(super) fn first_hint(failed: &RunResult) -> &str {
     hints::pasteable(&failed.stderr).next().unwrap_or_else(|| panic!("{}", failed.summary()))
 }
 
@@ -238,6 +238,6 @@ fn resume(world: &World, ran: &RunResult) {
 }
 
 #[track_caller]
-fn run_as_admin(world: &World, command: &str) {
+pub(super) fn run_as_admin(world: &World, command: &str) {
     World::run(world.admin_command("sh").args(["-c", command])).expect(0);
 }

@@ -91,7 +91,10 @@ fn objects(world: &World) -> BTreeMap<String, Value> {
         "statefulsets,services,configmaps,serviceaccounts,poddisruptionbudgets,networkpolicies";
     let mut objects = BTreeMap::new();
     for mut object in world.namespace.list(kinds) {
-        if object["metadata"]["labels"]["app.kubernetes.io/instance"] != NAME {
+        let labels = &object["metadata"]["labels"];
+        let is_of_release =
+            labels["app.kubernetes.io/instance"] == NAME || labels["mqctl/release"] == NAME;
+        if !is_of_release || object["metadata"]["name"] == "mq-mqctl-journal" {
             continue;
         }
         let Value::Object(metadata) = object["metadata"].take() else { panic!("{object}") };

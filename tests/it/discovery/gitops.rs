@@ -5,10 +5,11 @@ use serde_json::{Value, json};
 
 use crate::fixtures::assertions::assert_refusal;
 use crate::fixtures::cluster::{edit_object, read_object};
-use crate::fixtures::commands::RECOVER_AUTO;
+use crate::fixtures::commands::{RECOVER_AUTO, UPGRADE};
 use crate::fixtures::outages::{ordered_deadlock, unmanaged_deadlock};
 use crate::fixtures::releases::{
-    APPLICATION, healthy_release, mark_for_argo_cd_2, unmanaged_release, with_argo_cd, with_flux,
+    APPLICATION, healthy_release, mark_for_argo_cd_2, unmanaged_release, with_argo_cd,
+    with_edited_profile, with_flux,
 };
 use crate::fixtures::terminal::{at_terminal, read_until_exit};
 use crate::harness::objects;
@@ -80,7 +81,7 @@ fn the_release_name_does_not_say_that_an_unseen_application_is_paused() {
     Use -v to see all 5 steps.
 
     error: mqctl can't tell whether Argo CD Application `shop` is paused; nothing was changed
-    hint: kubectl --namespace argocd patch applications.argoproj.io/shop --field-manager mqctl --type merge --patch '{"metadata":{"annotations":{"argocd.argoproj.io/skip-reconcile":"true"}}}'
+    hint: kubectl --namespace argocd patch applications.argoproj.io/shop --field-manager mqctl --type merge --patch '{"metadata":{"annotations":{"argocd.argoproj.io/skip-reconcile":"true","mqctl/suspended-for":"rabbitmq/prodmq"}}}'
           # ask someone with access to run this; the namespace may differ
     hint: once it's paused, run the same command with --gitops-paused
     see: mqctl explain GITOPS
@@ -143,10 +144,38 @@ fn no_statement_overrides_an_application_that_was_seen_to_be_active() {
     let refusal = assert_refusal(&world.run(&stop), 78);
     assert!(refusal.contains("you aren't allowed to pause it"), "{refusal}");
 
+    // The hint marks the suspension as ours, so that `start` knows to ask for its end.
+    assert!(refusal.contains(r#""mqctl/suspended-for":"rabbitmq/prodmq""#), "{refusal}");
     edit_object(&world, APPLICATION, |it| {
         it["metadata"]["annotations"][SKIP_RECONCILE] = json!("true");
+        it["metadata"]["annotations"]["mqctl/suspended-for"] = json!("rabbitmq/prodmq");
     });
     world.run(&STOP).assert_exit(0);
+
+    let start = world.run(&["start", "prodmq", "--yes"]).assert_exit(0);
+    assert!(start.output().contains("ask someone with access to resume it"), "{start}");
+}
+
+#[test]
+fn abandoning_a_stop_that_stopped_nothing_resumes_the_sync() {
+    let by_mqctl = json!({"mqctl/suspended-for": "rabbitmq/prodmq"});
+    let abandon = plan(&of_flux(&json!({"suspend": true}), &by_mqctl), "abandon");
+    assert!(abandon.contains("Resume Flux Kustomization `apps`"), "{abandon}");
+}
+
+#[test]
+fn a_change_that_git_would_revert_needs_a_pause_that_outlasts_it() {
+    let edited = || with_edited_profile("", "resources: {limits: {memory: 2Gi}}\n");
+    let active = with_flux(edited(), &json!({}), &json!({}));
+    assert_refusal(&active.run(&["scale", "prodmq", "5", "--yes"]), 78);
+    let refusal = assert_refusal(&active.run(&UPGRADE), 78);
+    assert!(refusal.contains("would revert this change"), "{refusal}");
+    assert!(refusal.contains(r#""mqctl/suspended-for":null"#), "{refusal}");
+
+    let paused = with_flux(edited(), &json!({"suspend": true}), &json!({}));
+    let run = paused.run(&UPGRADE).assert_exit(0);
+    assert!(run.output().contains("Make the same change in Git"), "{run}");
+    assert_eq!(paused.count_calls("* patch kustomizations*"), 0);
 }
 
 #[test]

@@ -105,7 +105,7 @@ fn a_retirement_says_how_to_resume_flux() {
 
     let run = world.run(&RETIRE).assert_exit(0);
     let last = run.stdout.lines().last().unwrap();
-    assert!(last.starts_with("Flux Kustomization `apps` is still suspended."), "{run}");
+    assert!(last.starts_with("Flux Kustomization `apps` has to stay paused."), "{run}");
     assert!(last.contains("--namespace flux-system patch") && last.contains(r#""suspend":null"#));
 }
 

@@ -128,8 +128,14 @@ fn require_restartable(volumes: &Volumes<'_>, manifest: &Manifest) -> Result<(),
     if manifest.is_cold && !can_start_together(volumes, manifest) {
         let message =
             "the pods start one at a time, so Khepri could not reach quorum after a full shutdown";
+        let failure = refusal(ErrorCode::KhepriLeader, message);
+        if profile.unmanaged().is_some() {
+            let change = "set `podManagementPolicy: Parallel` in the tool that deploys the release";
+            return Err(failure.hint(change).hint("or leave out --cold"));
+        }
+
         let upgrade = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
-        return Err(refusal(ErrorCode::KhepriLeader, message)
+        return Err(failure
             .hint(Text::setting(profile.parallel_setting()).comment("in the profile"))
             .hint(upgrade.comment("to apply it")));
     }
