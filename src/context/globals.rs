@@ -138,7 +138,7 @@ pub struct Globals {
 
     /// State that Argo CD or Flux is paused, if mqctl can't check
     ///
-    /// Only needed to stop brokers or recreate the StatefulSet. --confirm doesn't imply it.
+    /// Needed to stop brokers, recreate the StatefulSet or upgrade. --confirm doesn't imply it.
     #[arg(
         long,
         global = true,

@@ -59,8 +59,8 @@ fn meet(world: &World) {
     connect(world).fill(QUEUE, Kind::Quorum, 20, None);
 }
 
-/// Waits for the finding, and runs its fix as printed. Returns the output.
-fn follow_fix(world: &mut World, code: &str) -> String {
+/// Waits for the finding, and runs its fix as printed.
+fn follow_fix(world: &mut World, code: &str) {
     let mut finding = Value::Null;
     world.namespace.until(code, BOOT, |_| {
         finding = mqctl(world, "doctor -o json").json()["findings"][0].clone();
@@ -71,7 +71,6 @@ fn follow_fix(world: &mut World, code: &str) -> String {
     let fix = printed_fix(&finding, || mqctl(world, "doctor"));
     advised.paste(world, &fix);
     assert!(advised.transcript().ends_with("[exit 0]\n"), "{}", advised.transcript());
-    advised.transcript().to_owned()
 }
 
 fn assert_served(world: &World) {
