@@ -75,6 +75,7 @@ fn with_flux(world: &World) {
     flux.namespace.kubectl(&["create", "configmap", "mq-values", "--from-file", &file]);
 
     let release = Release::deploy(world, &flux, &example);
+    flux.namespace.kubectl(&["wait", "helmrelease/mq", "--for=condition=Ready", "--timeout=5m"]);
     drop(release.ledger.start_traffic());
     world.mqctl(&WITHOUT_CHART).expect(0);
     release.assert_intact();
