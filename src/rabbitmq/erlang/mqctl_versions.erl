@@ -179,7 +179,8 @@ renew_member_id(Queue) ->
     end.
 
 
-%% Reduces the members in a quorum queue's record to these brokers.
+%% Reduces the members in a quorum queue's record to these brokers. The recorded leader has to be
+%% one of them, because RabbitMQ 3.8 deletes the queue when it forgets that broker.
 -spec record_members(tuple(), [node()]) -> term().
 record_members(Queue, Brokers) ->
     Reduce = fun(Identifiers) when is_map(Identifiers) -> maps:with(Brokers, Identifiers);
@@ -187,8 +188,10 @@ record_members(Queue, Brokers) ->
                      Brokers
              end,
     Change = fun(Current) ->
-                     amqqueue:set_type_state(
-                       Current, maps:update_with(nodes, Reduce, amqqueue:get_type_state(Current)))
+                     {Name, Leader} = amqqueue:get_pid(Current),
+                     Successor = hd([ Leader || lists:member(Leader, Brokers) ] ++ Brokers),
+                     State = maps:update_with(nodes, Reduce, amqqueue:get_type_state(Current)),
+                     amqqueue:set_pid(amqqueue:set_type_state(Current, State), {Name, Successor})
              end,
     Update = fun() -> rabbit_amqqueue:update(amqqueue:get_name(Queue), Change) end,
     case series(node()) >= {3, 12} of
