@@ -16,6 +16,10 @@ use crate::harness::world::{NAME, World};
 
 const TITLE: &str = "`force-boot` vs. a script, after a lost majority";
 
+/// Unlike mqctl's fence, this one doesn't outlast a restart.
+const FENCE: &str = "[{erlang:set_cookie(N, binary_to_atom(base64:encode(crypto:strong_rand_bytes(24)))), \
+     disconnect_node(N)} || N <- rabbit_nodes:list_members() -- [node()]].";
+
 pub(super) fn tests() -> Vec<Test> {
     let compare = || figure(TITLE, 1.0, with_mqctl(), by_script());
     vec![Test::new(TITLE, compare).on_test_cluster("ipv4")]
@@ -40,6 +44,7 @@ fn by_script() -> f64 {
 
     let begun = Instant::now();
     world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "1"]);
+    eval(&world, "mq-0", FENCE);
     world.namespace.shell("mq-0", "rabbitmqctl force_standalone_khepri_boot");
     eval(&world, "mq-0", "rabbit_quorum_queue:force_all_queues_shrink_member_to_current_member().");
     until_confirmed(&client, begun)
@@ -50,7 +55,7 @@ fn time_first_question(world: &World) {
 
     let begun = Instant::now();
     let mut wizard = open_terminal(world, &["recover", NAME]);
-    wizard.exp_string("come back?").expect("a question");
+    wizard.exp_string("Is the power off").expect("a question");
     figure("the wizard's first question vs. `doctor`", 1.0, begun.elapsed().as_secs_f64(), doctor);
 }
 

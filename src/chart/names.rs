@@ -60,6 +60,11 @@ impl ResourceNames {
         self.services.last().map_or("", String::as_str)
     }
 
+    /// The file that keeps the brokers that were given up from connecting to a survivor.
+    pub(crate) fn fence_file(&self) -> String {
+        format!("{}/mqctl-fence", self.data_dir)
+    }
+
     pub(crate) fn claim_template(&self) -> &str {
         let first = self.claims.first().map_or("", String::as_str);
         first.strip_suffix(&format!("-{}-0", self.stateful_set)).unwrap_or(first)

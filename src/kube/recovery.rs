@@ -13,13 +13,16 @@ use crate::text::shell;
 /// The key in the start gate's ConfigMap that lists the pods that were given up, one per line.
 pub(crate) const GIVEN_UP_KEY: &str = "givenUp";
 
+/// The key that lists the pods that the start gate holds back, one per line.
+pub(crate) const HELD_KEY: &str = "pods";
+
 /// Returns the ConfigMap that tells the built-in chart's start gate to hold these pods back.
 pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Value {
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {"name": name, "labels": target.own_labels()},
-        "data": {"pods": pods.join("\n") + "\n"},
+        "data": {HELD_KEY: pods.join("\n") + "\n"},
     })
 }
 
@@ -90,6 +93,32 @@ pub fn own_ordinals_field(target: &Target, set: &str, start: usize) -> Op {
 pub fn restart_container(target: &Target, pod: &str, base: &str, broker: &str) -> Op {
     let script = in_data_dir(base, broker, "[ ! -e \"$dir/force_load\" ] || kill -TERM 1");
     run_script(target, pod, script).stopping(&[pod])
+}
+
+/// Writes the fence `file`, which names these pods. `code` must be a shell word.
+pub(crate) fn store_fence(
+    target: &Target,
+    pod: &str,
+    file: &str,
+    pods: &[String],
+    code: &str,
+) -> Op {
+    let pods = pods.join(" ");
+    let [file, pods] = [file, &pods].map(shell::quote);
+    let script = vec![
+        StdinPart::Text(format!("file={file} pods={pods}\n")),
+        StdinPart::hidden("script", format!("code={code}\n{}", include_str!("store_fence.sh"))),
+    ];
+    Op::in_pod(kubectl::exec_script(target, pod, &target.container, script))
+}
+
+/// Undoes [`store_fence`].
+pub(crate) fn delete_fence(target: &Target, pod: &str, file: &str) -> Op {
+    let script = format!(
+        "sed -i /mqctl-fence/d \"$HOME/.erlang\" 2>/dev/null\nrm -f {}\n",
+        shell::quote(file)
+    );
+    run_script(target, pod, script)
 }
 
 fn run_script(target: &Target, pod: &str, script: String) -> Op {

@@ -16,6 +16,9 @@ while [ -e "mqctl-copy-of-$pod.$number" ]; do number=$((number + 1)); done
 copy=mqctl-copy-of-$pod.$number
 mkdir "$copy"
 
+# This broker may have survived an earlier recovery, and would keep out the brokers that it's about to join.
+rm -f mqctl-fence
+
 for path in *"@$pod" *"@$pod".* *"@$pod"-*; do
   case $path in mqctl-*) continue ;; esac
   if [ -e "$path" ]; then mv "$path" "$copy/"; fi

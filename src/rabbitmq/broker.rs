@@ -147,8 +147,16 @@ pub enum Function {
     JoinCluster,
     #[strum(serialize = "mqctl_survivors:boot")]
     BootSurvivors,
+    #[strum(serialize = "mqctl_survivors:queues")]
+    LocateQueues,
     #[strum(serialize = "mqctl_survivors:take_over")]
     TakeOverQueues,
+    #[strum(serialize = "mqctl_fence:close")]
+    CloseFence,
+    #[strum(serialize = "mqctl_fence:lift")]
+    LiftFence,
+    #[strum(serialize = "mqctl_fence:answering")]
+    FindAnswering,
     #[strum(serialize = "mqctl_streams:verify")]
     VerifyStreams,
     #[strum(serialize = "mqctl_members:sizes_to_restore")]
@@ -218,6 +226,8 @@ impl Function {
             | Self::SampleActivity
             | Self::ReadEvidence
             | Self::AwaitSafeToStop
+            | Self::LocateQueues
+            | Self::FindAnswering
             | Self::RequireForgotten => Kind::Read,
 
             Self::ChangePassword
@@ -244,6 +254,8 @@ impl Function {
             | Self::JoinCluster
             | Self::BootSurvivors
             | Self::TakeOverQueues
+            | Self::CloseFence
+            | Self::LiftFence
             | Self::VerifyStreams
             | Self::SizesToRestore
             | Self::RepairQueues

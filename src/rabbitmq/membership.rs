@@ -1,13 +1,14 @@
 //! Changes cluster and queue membership, and gets a cluster running again. Every call is safe to
 //! retry.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::broker::{Call, Function};
-use super::queues::Queue;
+use super::broker::{Call, Function, Interpreter};
+use super::queues::{Queue, QueueName};
 
 const LIMIT: Duration = Duration::from_secs(180);
 
@@ -50,16 +51,67 @@ pub(crate) fn join(peer: &str) -> Call {
     Function::JoinCluster.with(json!({"peer": peer})).within(LIMIT)
 }
 
-/// Gets the metadata store working without the `lost` brokers. Fails until this broker is running.
-/// On Mnesia, the other survivors get its metadata.
-pub(crate) fn boot_survivors(survivors: &[String], lost: &[String]) -> Call {
-    Function::BootSurvivors.with(json!({"survivors": survivors, "lost": lost})).within(LIMIT)
+/// Who stays in the cluster and who leaves, by broker name, such as `rabbit@q-0.q-headless`.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Split {
+    pub(crate) survivors: Vec<String>,
+    pub(crate) lost: Vec<String>,
+    /// The path of the survivors' fence file, which each call applies before it changes anything.
+    /// `None` if the lost brokers are blank and about to rejoin.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) fence: Option<String>,
 }
 
-/// Continues each quorum queue and stream from its most advanced surviving member, restarts all
-/// other queues of the `lost` brokers empty, and forgets those brokers.
-pub(crate) fn take_over_queues(survivors: &[String], lost: &[String]) -> Call {
-    Function::TakeOverQueues.with(json!({"survivors": survivors, "lost": lost})).within(LIMIT)
+impl Split {
+    /// Gets the metadata store working without the lost brokers. Fails until this broker is
+    /// running. On Mnesia, the other survivors get its metadata.
+    pub(crate) fn boot_survivors(&self) -> Call {
+        Function::BootSurvivors.with(json!(self)).within(LIMIT)
+    }
+
+    /// Continues each quorum queue and stream from its most advanced surviving member, restarts
+    /// all other queues of the lost brokers empty, and forgets those brokers.
+    pub(crate) fn take_over_queues(&self) -> Call {
+        Function::TakeOverQueues.with(json!(self)).within(LIMIT)
+    }
+
+    /// The code for the fence file, as a shell word.
+    pub(crate) fn fence_code(&self) -> String {
+        const KEEP_OUT: &str = "mqctl_fence_file:keep_out";
+
+        let interpreter = Interpreter { functions: vec![KEEP_OUT] }.expression();
+        let brokers: Vec<String> = self.lost.iter().map(|broker| format!("'{broker}'")).collect();
+        let call = format!(", Call('{KEEP_OUT}', [[{}]]).", brokers.join(", "));
+        format!("'{interpreter}'{}", shell_words::quote(&call))
+    }
+
+    /// Applies the fence file on all survivors.
+    pub(crate) fn close_fence(&self) -> Call {
+        Function::CloseFence.with(json!(self))
+    }
+
+    /// Opens the fence in this broker's memory.
+    pub(crate) fn lift_fence(&self) -> Call {
+        Function::LiftFence.with(json!(self))
+    }
+}
+
+/// The addresses at which this broker finds another one listening.
+pub(crate) fn answering(addresses: &[IpAddr]) -> Call<Vec<IpAddr>> {
+    Function::FindAnswering.with(json!({"addresses": addresses}))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct QueueLocation {
+    #[serde(flatten)]
+    pub(crate) queue: QueueName,
+    /// The brokers that have a copy.
+    pub(crate) brokers: Vec<String>,
+}
+
+/// Where the queues that outlive their clients are, even if none of them has a leader.
+pub(crate) fn locate_queues() -> Call<Vec<QueueLocation>> {
+    Function::LocateQueues.without_input().within(LIMIT)
 }
 
 /// Fails if a stream has fewer messages than it had after `take_over_queues` in the same pod.

@@ -182,6 +182,10 @@ pub struct BrokerStatus {
     /// The ID that a backup wrote to the data directory. Empty if there is none.
     #[serde(skip_serializing)]
     pub data_id: Option<String>,
+    /// The brokers that were given up, and that can't connect to this one.
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    pub fenced: Option<Vec<String>>,
     /// Uptime in seconds.
     pub uptime: Option<u64>,
     /// The number of queues in the whole cluster.

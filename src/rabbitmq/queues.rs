@@ -65,6 +65,11 @@ pub struct QueueName {
 }
 
 impl QueueName {
+    /// `VHOST NAME`, safe to print.
+    pub(crate) fn title(&self) -> String {
+        printable::one_line(&format!("{} {}", self.vhost, self.name))
+    }
+
     /// Returns `mqctl queues VERB` for this queue.
     pub fn command(&self, verb: &str, profile: &str, flags: &[&str]) -> Command {
         let command = mqctl!["queues", verb, profile];
@@ -130,7 +135,7 @@ pub struct QueueCounts {
 impl Queue {
     /// `VHOST NAME`, safe to print.
     pub fn title(&self) -> String {
-        printable::one_line(&format!("{} {}", self.vhost, self.name))
+        self.id().title()
     }
 
     /// The virtual host and the name, which identify the queue.

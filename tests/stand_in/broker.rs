@@ -120,6 +120,8 @@ fn call_function(
             cluster.create_pod(&format!("pod.{pod}"));
             ok
         }
+        "mqctl_survivors:queues" => cluster.json("located-queues").unwrap_or_else(|| json!([])),
+        "mqctl_fence:answering" => cluster.json("answering").unwrap_or_else(|| json!([])),
         "mqctl_cluster:force_load" => {
             cluster.start_all_brokers();
             ok
@@ -130,6 +132,8 @@ fn call_function(
         | "mqctl_cluster:require_forgotten"
         | "mqctl_cluster:write_to_khepri"
         | "mqctl_definitions:delete"
+        | "mqctl_fence:close"
+        | "mqctl_fence:lift"
         | "mqctl_holds:hold"
         | "mqctl_holds:release"
         | "mqctl_members:forget"

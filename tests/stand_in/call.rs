@@ -41,6 +41,8 @@ const READING_FUNCTIONS: &[&str] = &[
     "mqctl_cluster:evidence",
     "mqctl_cluster:await_safe_to_stop",
     "mqctl_cluster:require_forgotten",
+    "mqctl_fence:answering",
+    "mqctl_survivors:queues",
 ];
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

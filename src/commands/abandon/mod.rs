@@ -66,6 +66,10 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         live = observe(context, &release)?;
     }
 
+    if live.is_hold_record_damaged {
+        return context.run_plan(&recovery::give_up::correct_record("abandon", &live));
+    }
+
     // Giving up on a broker can't be undone. Only a stale lock or a later operation is left to clear.
     let is_other_work =
         live.operation().map_or(live.lease.is_some(), |it| it != OperationKind::Recover);

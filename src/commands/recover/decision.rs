@@ -1,13 +1,15 @@
-//! Asks what mqctl can't know: whether a broker will come back.
+//! Asks what mqctl can't know: whether a machine is off, or a broker will come back.
 
 use anyhow::Result;
 
 use crate::context::Context;
 use crate::diagnosis::outage::evidence::absence::Absence;
 use crate::diagnosis::outage::strategy::{Strategy, StrategyOption};
-use crate::operations::recovery::give_up::consequences;
+use crate::operations::recovery::fence::nodes_of;
+use crate::operations::recovery::give_up::IF_ONLY_CUT_OFF;
 use crate::operations::recovery::outage::Outage;
 use crate::operations::recovery::selection::{SelectedStrategy, select_if_allowed};
+use crate::operations::recovery::take_over::consequences;
 use crate::operations::recovery::way_forward::find_cause;
 use crate::text::{mqctl, text};
 use crate::ui::page::{Page, Table};
@@ -25,28 +27,44 @@ pub(super) fn ask(
         (node.absence.is_some() || lost.contains(&node.pod)) && !node.is_given_up()
     });
 
-    let (question, answers) = if missing.is_empty() {
-        ("Can this wait?".to_owned(), ["Yes".to_owned(), format!("No, {}", option.title())])
+    let mut outcomes = vec![
+        ["If you wait".to_owned(), if_waiting(outage)],
+        ["If you continue".to_owned(), if_continuing(outage, option, lost)],
+    ];
+
+    let cut_off = outage.cut_off_brokers(&selected);
+    let nodes = nodes_of(cut_off.iter().filter(|broker| !broker.is_gone))
+        .filter(|_| option.strategy == Strategy::GiveUp);
+
+    let without = format!("continue without {}", missing.join(" and "));
+    let (question, answers) = if let Some(nodes) = &nodes {
+        outcomes
+            .push(["If they're running".to_owned(), format!("The same, but {IF_ONLY_CUT_OFF}.")]);
+
+        let answers = vec![
+            "I don't know, so wait".to_owned(),
+            format!("Yes, {without}"),
+            "I don't know, but continue".to_owned(),
+        ];
+        (format!("Is the power off on {nodes}?"), answers)
+    } else if missing.is_empty() {
+        ("Can this wait?".to_owned(), vec!["Yes".to_owned(), format!("No, {}", option.title())])
     } else {
-        let them = if missing.len() == 1 { "it" } else { "them" };
-        let answers = ["Yes, or I'm not sure".to_owned(), format!("No, continue without {them}")];
+        let answers = vec!["Yes, or I'm not sure".to_owned(), format!("No, {without}")];
         (format!("Will {} come back?", missing.join(" or ")), answers)
     };
 
     let mut page = Page::new();
-    let outcomes = [
-        ["If you wait".to_owned(), if_waiting(outage)],
-        ["If you continue".to_owned(), if_continuing(outage, option, lost)],
-    ];
     page.table(Table::new(outcomes).indent(2));
     page.blank();
     output::print_status_always(page);
 
-    if prompt::select(&question, &answers)? == 1 {
-        return Ok(Some(selected));
+    let answer = prompt::select(&question, &answers)?;
+    if answer == 0 {
+        output::print_result(how_to_wait(context, outage));
+        return Ok(None);
     }
-    output::print_result(how_to_wait(context, outage));
-    Ok(None)
+    Ok(Some(SelectedStrategy { is_powered_off: nodes.is_some() && answer == 1, ..selected }))
 }
 
 fn if_waiting(outage: &Outage) -> String {

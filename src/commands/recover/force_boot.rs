@@ -33,7 +33,7 @@ const RESTART_SECONDS: u32 = 90;
 /// terminal, or with --yes or --confirm, it plans the safer strategy instead.
 ///
 /// The other brokers join once this one accepts clients. If they can't start and the queues need
-/// them, mqctl gives up on them: it holds them back, keeps their volumes, and exits with 3. Run
+/// them, mqctl gives up on them: it holds them back, fences them off, keeps their volumes, and exits with 3. Run
 /// `mqctl recover` later to replace them.
 ///
 /// mqctl asks before it creates temporary
@@ -107,7 +107,9 @@ pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
     for option in options.iter_mut().filter(|option| option.strategy == Strategy::ForceBoot) {
         option.seconds += RESTART_SECONDS * method.restarts(outage.release.profile.replicas);
     }
-    show_evidence(context, &outage, &options)?;
+    if let Some(guess) = show_evidence(context, &outage, &options, None)? {
+        return run_recovery(context, &mut outage, &guess, "force-boot");
+    }
 
     let mut selected = match continuing(&outage, Strategy::ForceBoot, request) {
         Some(interrupted) => return run_recovery(context, &mut outage, &interrupted, "force-boot"),

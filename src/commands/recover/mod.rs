@@ -17,7 +17,8 @@ use crate::live::observe::permissions::RECOVER_PERMISSIONS;
 use crate::live::refusals::require_started;
 use crate::operations::recovery::outage::Outage;
 use crate::operations::recovery::run::run_recovery;
-use crate::operations::recovery::{selection, way_forward};
+use crate::operations::recovery::selection::{self, SelectedStrategy};
+use crate::operations::recovery::{give_up, way_forward};
 use crate::text::Style;
 use crate::ui::output;
 use crate::ui::page::Page;
@@ -50,6 +51,7 @@ pub mod queues;
   mqctl recover prodmq --strategy auto --dry-run         show the plan only
   mqctl recover prodmq --strategy replace --broker 2     discard prodmq-2's data
   mqctl recover prodmq --evidence-only                   show the evidence only")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct RecoverArgs {
     /// Profile or release name
     #[arg(value_name = "NAME")]
@@ -71,6 +73,12 @@ pub struct RecoverArgs {
     /// Do not create pods, such as the helpers that read the volumes of stopped brokers
     #[arg(long)]
     pub no_helper_pods: bool,
+    /// State that the machines of the lost brokers are powered off or destroyed
+    ///
+    /// Replacing a broker on an unreachable node needs this, unless the node is back or marked out
+    /// of service. An old broker that is only cut off could destroy newer messages.
+    #[arg(long, conflicts_with = "evidence_only")]
+    pub powered_off: bool,
     /// Start damaged queues empty if they have no other copy
     ///
     /// Applies to classic queues, their virtual hosts and other single-member queues that can't
@@ -124,6 +132,10 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     let mut outage =
         Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
 
+    if outage.state.is_hold_record_damaged && outage.evidence().healthy() {
+        return context.run_plan(&give_up::correct_record("recover", &outage.state));
+    }
+
     let pod =
         args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker).to_owned());
 
@@ -135,7 +147,9 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
             pod.as_ref().or(stranded.first()).map_or(Request::Any, |it| Discard(it).into());
         outage.read_queues(context, request)?;
 
-        let selected = selection::select_requested(context, &outage, Strategy::Replace, request)?;
+        let mut selected =
+            selection::select_requested(context, &outage, Strategy::Replace, request)?;
+        selected.is_powered_off = args.powered_off;
         return run_recovery(context, &mut outage, &selected, "recover");
     }
 
@@ -181,12 +195,15 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
             !matches!(option.strategy, Strategy::KhepriStandalone | Strategy::Repair)
         });
     }
-    show_evidence(context, &outage, &options)?;
+    let requested = args.strategy.and_then(StrategyChoice::strategy);
+    let selected = match show_evidence(context, &outage, &options, requested)? {
+        Some(guess) => Some(guess),
+        None => menu::select(args, context, &outage, &options, request)?,
+    };
+    let Some(mut selected) = selected else { return Ok(ExitCode::Success) };
 
-    match menu::select(args, context, &outage, &options, request)? {
-        Some(selected) => run_recovery(context, &mut outage, &selected, "recover"),
-        None => Ok(ExitCode::Success),
-    }
+    selected.is_powered_off |= args.powered_off;
+    run_recovery(context, &mut outage, &selected, "recover")
 }
 
 /// Reads the evidence, shows it and saves it in the cluster. Changes nothing else.
@@ -230,10 +247,18 @@ fn print_verdict(context: &Context, outage: &Outage) -> ExitCode {
     report.verdict().outcome(ExitCode::Failed)
 }
 
-/// Shows the evidence and the strategies, and saves the evidence.
-fn show_evidence(context: &Context, outage: &Outage, options: &[StrategyOption]) -> Result<()> {
-    if context.globals.dry_run {
-        selection::require_evidence_for_dry_run(outage, options)?;
+/// Shows the evidence and the strategies, and saves the evidence. Returns the likely strategy if
+/// this is a dry run that lacks the evidence to choose one.
+fn show_evidence(
+    context: &Context,
+    outage: &Outage,
+    options: &[StrategyOption],
+    requested: Option<Strategy>,
+) -> Result<Option<SelectedStrategy>> {
+    if context.globals.dry_run
+        && let Some(guess) = selection::guess_for_dry_run(outage, options, requested)?
+    {
+        return Ok(Some(guess));
     }
 
     let is_verbose = context.globals.verbose > 0;
@@ -252,7 +277,8 @@ fn show_evidence(context: &Context, outage: &Outage, options: &[StrategyOption])
     }
     output::print_status(page);
 
-    save_new_evidence(context, outage)
+    save_new_evidence(context, outage)?;
+    Ok(None)
 }
 
 /// The next start destroys some of the evidence, so save it now, unless that overwrites something.

@@ -5,6 +5,7 @@ use crate::context::operation::OperationKind;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::live::state::Unfinished;
+use crate::rabbitmq::pod_of;
 use crate::text::mqctl;
 
 /// Symptom: mqctl refuses every change.
@@ -23,7 +24,7 @@ pub(super) fn unusable(health: &Health<'_>) -> Option<Finding> {
 }
 
 pub(super) fn any_unfinished(health: &Health<'_>) -> Vec<Finding> {
-    if !health.state.journal.given_up.is_empty() {
+    if !health.state.journal.given_up.is_empty() || health.state.is_hold_record_damaged {
         return vec![given_up(health)];
     }
 
@@ -40,10 +41,26 @@ fn given_up(health: &Health<'_>) -> Finding {
     let finding = Finding::error(ErrorCode::GivenUp, state.describe_given_up())
         .subjects(&state.journal.given_up);
 
+    if state.is_hold_record_damaged {
+        return finding.fix(Fix::operation(mqctl!["abandon", health.expected.profile]));
+    }
     if !state.awaits_replacements() {
         return finding
             .evidence("the recovery was interrupted, or its hold was lifted")
             .fix(recover);
+    }
+
+    let is_open = |fenced: &Vec<String>| {
+        let is_fenced = |pod: &String| fenced.iter().any(|broker| pod_of(broker) == *pod);
+        !state.journal.given_up.iter().all(is_fenced)
+    };
+    let open = health.running().filter(|(_, answer)| answer.fenced.as_ref().is_some_and(is_open));
+    let open: Vec<&str> = open.map(|(pod, _)| pod).collect();
+    if !open.is_empty() {
+        let title = format!("the fence against the old brokers is open on {}", open.join(", "));
+        return Finding { title, ..finding }
+            .evidence("if they were only cut off, they can reconnect and overwrite newer messages")
+            .fix(recover.note("closes it"));
     }
 
     let ready: Vec<&str> = state.ready().collect();

@@ -4,6 +4,7 @@ use serde::Deserialize;
 
 use super::Condition;
 use super::Metadata;
+use crate::system::timestamp::Timestamp;
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -43,6 +44,17 @@ impl Node {
     pub fn is_draining(&self) -> bool {
         const TAINTS: [&str; 2] = ["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
         self.spec.unschedulable || self.spec.taints.iter().any(|it| TAINTS.contains(&&*it.key))
+    }
+
+    /// Whether an administrator has declared that the machine is shut down.
+    /// Source: Kubernetes documentation, Node Shutdowns, "Non-graceful node shutdown handling".
+    pub(crate) fn is_out_of_service(&self) -> bool {
+        self.spec.taints.iter().any(|taint| taint.key == "node.kubernetes.io/out-of-service")
+    }
+
+    pub(crate) fn ready_since(&self) -> Option<Timestamp> {
+        let ready = self.status.conditions.iter().find(|condition| condition.kind == "Ready")?;
+        Timestamp::read(ready.last_transition_time.as_deref()?).filter(|_| self.is_ready())
     }
 
     pub fn is_ready(&self) -> bool {

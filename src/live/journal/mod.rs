@@ -182,7 +182,7 @@ impl Journal {
 
         let fields = [
             ("operation", self.operation.as_ref().is_none_or(Operation::is_valid)),
-            ("recovery", self.recovery.as_ref().is_none_or(|it| it.details.has_valid_names())),
+            ("recovery", self.recovery.as_ref().is_none_or(RecoveryInProgress::is_valid)),
             ("givenUp", self.given_up.iter().all(|pod| is_dns_name(pod))),
             ("sizeBeforeShutdown", self.size_before_shutdown.is_none_or(is_size)),
             ("replacedSecrets", self.replaced_secrets.iter().all(|name| is_dns_name(name))),

@@ -1,5 +1,7 @@
 //! What the journal records about a recovery, so that a later run can resume it.
 
+use std::net::IpAddr;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -27,9 +29,30 @@ pub struct RecoveryInProgress {
     /// up.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_serving: bool,
+    /// When the user gave up on the lost brokers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub given_up_at: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cut_off: Vec<CutOffBroker>,
+}
+
+/// A lost broker that Kubernetes couldn't stop, so it may still be running without its pod.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CutOffBroker {
+    pub pod: String,
+    pub node: Option<String>,
+    pub address: Option<IpAddr>,
+    /// Its node has come back without it, or the user has said that the node is off.
+    pub is_gone: bool,
 }
 
 impl RecoveryInProgress {
+    pub(super) fn is_valid(&self) -> bool {
+        let mut nodes = self.cut_off.iter().filter_map(|broker| broker.node.as_deref());
+        self.details.has_valid_names() && nodes.all(is_dns_name)
+    }
+
     /// Whether nothing is left to do or undo once all brokers are running from this StatefulSet.
     pub(crate) fn has_ended_with(&self, live: &Value) -> bool {
         let saved = &self.stateful_set.manifest()["spec"];

@@ -6,7 +6,7 @@ use super::{BrokerPod, BrokerSet, ClusterState, Existence, RetiredSecrets, Secre
 use crate::chart::ResourceNames;
 use crate::error::Failure;
 use crate::kube::objects::{self, ConfigMap, Namespace, SecretObject, Service, rabbitmq_cluster};
-use crate::kube::recovery::GIVEN_UP_KEY;
+use crate::kube::recovery::{GIVEN_UP_KEY, HELD_KEY};
 use crate::live::credentials::tls_secret::TlsSecret;
 use crate::live::journal::StoredJournal;
 use crate::system::secret::{SecretKind, SecretStore};
@@ -26,6 +26,7 @@ impl ClusterState {
 
         state.retain_release_volumes(names);
         state.reconcile_journal();
+        state.correct_given_up(names);
         if let Some(in_use) = &state.secret {
             state.retired.exclude_in_use(in_use);
         }
@@ -53,10 +54,13 @@ impl ClusterState {
             "PersistentVolumeClaim" => self.claims.push(objects::read(object)?),
             "ConfigMap" if name == names.start_gate => {
                 let ConfigMap { data, .. } = objects::read(object)?;
-                let pods = data.get(GIVEN_UP_KEY).into_iter().flat_map(|list| list.lines());
-                self.journal.given_up =
-                    pods.filter(|pod| names.is_broker_pod(pod)).map(str::to_owned).collect();
-                self.pods_held_back = true;
+                let pods = |key| {
+                    let lines = data.get(key).into_iter().flat_map(|list| list.lines());
+                    lines.filter(|pod| names.is_broker_pod(pod)).map(str::to_owned).collect()
+                };
+                self.journal.given_up = pods(GIVEN_UP_KEY);
+                self.held_pods = pods(HELD_KEY);
+                self.pods_held_back = data.contains_key(HELD_KEY);
             }
             "ConfigMap" if name == names.journal => {
                 self.stored_journal = StoredJournal::read(object);

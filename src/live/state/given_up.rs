@@ -1,8 +1,8 @@
 //! Brokers that the cluster went on without. Together they could revive the old cluster, so nothing
 //! may start them until their volumes have been replaced.
 
-use super::ClusterState;
-use crate::chart::ChartRef;
+use super::{BrokerPod, ClusterState};
+use crate::chart::{ChartRef, ResourceNames};
 use crate::context::operation::OperationKind;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -18,9 +18,32 @@ impl ClusterState {
     }
 
     fn is_hold_intact(&self) -> bool {
-        self.pods_held_back
+        self.pods_held_back && self.journal.given_up.iter().all(|pod| self.is_held(pod))
+    }
+
+    /// Whether the start gate stops both the current pod of this name, if any, and the next one.
+    pub(crate) fn is_held(&self, name: &str) -> bool {
+        let pod = self.pods.iter().find(|pod| pod.name == name);
+        self.held_pods.iter().any(|held| held == name)
             && self.pod_spec().is_some_and(PodSpec::has_start_gate)
-            && !self.running().any(|pod| self.journal.given_up.iter().any(|it| it == pod))
+            && pod.is_none_or(BrokerPod::is_before_gate)
+    }
+
+    /// No recovery gives up on every broker, so only the pods themselves can confirm such a record.
+    pub(super) fn correct_given_up(&mut self, names: &ResourceNames) {
+        // The profile may have fewer brokers than the cluster.
+        let size = self.manifest().and_then(|set| set["spec"]["replicas"].as_u64()).unwrap_or(0);
+        let covers_all = |pods: &[String]| {
+            size > 0 && (0..size).all(|it| pods.contains(&format!("{}-{it}", names.stateful_set)))
+        };
+        if !covers_all(&self.journal.given_up) {
+            return;
+        }
+
+        let mut held = self.journal.given_up.clone();
+        held.retain(|pod| self.is_held(pod));
+        self.change_given_up(if covers_all(&held) { Vec::new() } else { held });
+        self.is_hold_record_damaged = true;
     }
 
     /// The next plan that runs writes the new list to the journal.
@@ -36,6 +59,9 @@ impl ClusterState {
 
     pub(crate) fn describe_given_up(&self) -> String {
         match &self.journal.given_up[..] {
+            _ if self.is_hold_record_damaged => {
+                "the record of given-up brokers is damaged, because it lists all of them".to_owned()
+            }
             [pod] => format!("{pod} was given up, and must not start from its old data"),
             pods => {
                 format!("{} were given up, and must not start from their old data", pods.join(", "))
@@ -59,7 +85,7 @@ impl ClusterState {
             && self.ready().count() < survivors.count();
 
         match next {
-            _ if self.journal.given_up.is_empty() => Ok(()),
+            _ if self.journal.given_up.is_empty() && !self.is_hold_record_damaged => Ok(()),
             None | Some(Recover | Restore | Rebuild | Purge) => Ok(()),
             Some(Install | Upgrade) if is_repair => Ok(()),
             Some(_) => Err(self.given_up_refusal(profile)),
@@ -67,13 +93,16 @@ impl ClusterState {
     }
 
     pub(crate) fn given_up_refusal(&self, profile: &Profile) -> Failure {
-        let effect = if self.awaits_replacements() {
-            "starts over with empty volumes for those brokers, and asks first"
+        let recover = mqctl!["recover", profile.name];
+        let hint = if self.is_hold_record_damaged {
+            mqctl!["abandon", profile.name].comment("drops the record, and starts no broker")
+        } else if self.awaits_replacements() {
+            recover.comment("starts over with empty volumes for those brokers, and asks first")
         } else {
-            "finishes the recovery"
+            recover.comment("finishes the recovery")
         };
         Failure::before_changes(ErrorKind::Mismatch, self.describe_given_up())
-            .hint(mqctl!["recover", profile.name].comment(effect))
+            .hint(hint)
             .code(ErrorCode::GivenUp)
     }
 }

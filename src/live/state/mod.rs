@@ -126,6 +126,10 @@ pub struct ClusterState {
     pub evidence: Existence<ConfigMap>,
     /// Whether the start gate is holding pods back.
     pub pods_held_back: bool,
+    /// The pods that the start gate's ConfigMap lists.
+    pub held_pods: Vec<String>,
+    /// The stored list of given-up brokers can't be true. `journal.given_up` has the corrected one.
+    pub is_hold_record_damaged: bool,
     /// The helper pods that exist, which only a recovery looks for. They may belong to another
     /// mqctl process that is still running.
     pub helper_pods: Vec<String>,

@@ -213,6 +213,20 @@ impl BrokerPod {
             || (is_ready_at_once && self.has_restarted_since(now.plus(-SHORT_RUN)))
     }
 
+    /// When the pod began to wait at the start gate, if it's there now.
+    pub(crate) fn held_since(&self) -> Option<Timestamp> {
+        let mut statuses = self.object.status.init_container_statuses.iter();
+        let gate = statuses.find(|it| it.name == "start-gate")?.state.running.as_ref()?;
+        Timestamp::read(gate.started_at.as_deref()?).filter(|_| self.state == PodState::HeldBack)
+    }
+
+    /// Whether this very pod has a start gate, and has yet to pass it.
+    pub(crate) fn is_before_gate(&self) -> bool {
+        let mut statuses = self.object.status.init_container_statuses.iter();
+        let has_passed = statuses.any(|it| it.name == "start-gate" && it.has_succeeded());
+        self.object.spec.has_start_gate() && !has_passed && !self.is_running()
+    }
+
     /// Whether the broker container has ever run in this pod.
     pub(crate) fn has_started(&self) -> bool {
         self.started.is_some() || self.restarts > 0

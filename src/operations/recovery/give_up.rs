@@ -1,20 +1,32 @@
-//! Restores service without the brokers that can't start. Their claims stay, and their pods are held
-//! back until `replace` gives them empty volumes.
+//! Restores service without the brokers that can't start. Their claims stay, and they're held back
+//! and fenced off until `replace` gives them empty volumes.
 
+use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::{Recovery, RecoveryInput, publish};
+use crate::chart::ResourceNames;
 use crate::diagnosis::outage::evidence::absence::Absence;
-use crate::engine::{Condition, Danger, Loss, Plan, Step, Verb};
+use crate::diagnosis::outage::strategy::Strategy;
+use crate::engine::execution::Execution;
+use crate::engine::{Condition, Plan, Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::Kind;
 use crate::kube::op::{Effect, Op};
-use crate::kube::recovery;
-use crate::live::state::PodState;
+use crate::kube::target::Target;
+use crate::kube::{kubectl, recovery};
+use crate::live::Live;
+use crate::live::journal::recovery::CutOffBroker;
+use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::operations::brokers::{roll, statefulset};
-use crate::rabbitmq::queues::{ClusterQueues, Queue};
-use crate::rabbitmq::{membership, pod_of};
-use crate::text::Text;
-use crate::text::plurals::{count, named};
+use crate::profile::Release;
+use crate::rabbitmq::pod_of;
+use crate::system::timestamp::Timestamp;
+use crate::text::{mqctl, text};
+
+/// What the fence can't prevent.
+pub(crate) const IF_ONLY_CUT_OFF: &str = "brokers that are only cut off keep their clients and \
+     go on confirming messages, which the survivors never get";
 
 /// Every step is safe to repeat, so the same plan finishes an interrupted run, renews a hold that
 /// was lifted, and starts the survivors after a later outage.
@@ -24,6 +36,13 @@ use crate::text::plurals::{count, named};
 pub(super) fn give_up(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     let recovery = Recovery::new(input)?;
     recovery.require_lost_are_down()?;
+
+    if recovery.only_lacks_fence() {
+        let steps = vec![recovery.store_fence(), recovery.close_fence()];
+        let mut plan = recovery.into_give_up_plan(steps);
+        "Close the fence".clone_into(&mut plan.summary);
+        return Ok(plan);
+    }
 
     let mut steps = Vec::new();
     steps.extend(recovery.restore_secrets()?);
@@ -37,6 +56,7 @@ pub(super) fn give_up(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
 
     // Up to here, the old cluster could still come back.
     steps.push(recovery.record_given_up());
+    steps.push(recovery.store_fence());
     steps.push(recovery.boot_survivors());
     steps.push(recovery.take_over_queues());
     steps.push(recovery.record_serving());
@@ -45,106 +65,32 @@ pub(super) fn give_up(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     steps.push(recovery.verify_brokers());
     steps.push(recovery.verify_queues());
 
-    let precaution = recovery.precaution();
-    let mut plan = recovery.into_plan(steps);
-    plan.warnings.extend(precaution);
-    Ok(plan)
+    Ok(recovery.into_give_up_plan(steps))
 }
 
-/// What happens to the queues without the `lost` pods, in one sentence per kind of loss.
-pub(crate) fn consequences(queues: &ClusterQueues, lost: &[String]) -> Vec<String> {
-    let pods = lost.join(", ");
-    if queues.brokers.is_empty() {
-        return vec![
-            "Quorum queues and streams keep their messages, except perhaps the newest".to_owned(),
-            format!("Classic queues on {pods} come back empty"),
-        ];
-    }
+/// Plans to replace a damaged record with the brokers that are in fact held back. The start gate
+/// and the fences stay as they are.
+pub(crate) fn correct_record(command: &'static str, live: &Live) -> Plan {
+    let Release { profile, target, names } = live.release();
+    let held = live.journal.given_up.clone();
+    let gate = Kind::ConfigMap.named(&names.start_gate);
 
-    let emptied = without_copies(queues, lost);
-    let in_minority =
-        queues.queues.iter().filter(|it| !it.is_majority(surviving_members(it, lost)));
-    let behind = in_minority.count() - emptied.len();
+    // The ConfigMap may not exist.
+    let patch = json!({"data": {recovery::GIVEN_UP_KEY: held.join("\n")}});
+    let step = Step::changes(Verb::CLEAR, "the damaged record", "no broker starts or stops")
+        .try_run(kubectl::merge(target, &gate, &patch))
+        .record(target, move |journal| journal.given_up.clone_from(&held));
 
-    let mut lines = Vec::new();
-    if behind > 0 {
-        let queues = count(behind, "replicated queue");
-        lines.push(format!("{queues} will keep all messages, except perhaps the newest"));
+    Plan {
+        summary: "Drop the record of given-up brokers".to_owned(),
+        next_steps: vec![text!["Next: ", mqctl!["doctor", profile.name]]],
+        ..Plan::new(command, live.release(), live, vec![step])
     }
-    if !emptied.is_empty() {
-        let queues = count(emptied.len(), "queue");
-        lines.push(format!("{queues} will come back empty: {}", named(&emptied)));
-    }
-    if lines.is_empty() {
-        lines.push(format!("No known queue depends on {pods}"));
-    }
-    lines
 }
 
-/// The quoted names of the queues that only the `lost` pods have.
-fn without_copies(queues: &ClusterQueues, lost: &[String]) -> Vec<String> {
-    let orphans = queues.queues.iter().filter(|queue| surviving_members(queue, lost) == 0);
-    orphans.map(|queue| format!("`{queue}`")).collect()
-}
-
-fn surviving_members(queue: &Queue, lost: &[String]) -> usize {
-    queue.members.iter().filter(|broker| !lost.contains(&pod_of(broker))).count()
-}
-
-/// These two steps also serve the strategies for a majority of blank volumes.
-impl Recovery<'_> {
-    pub(super) fn boot_survivors(&self) -> Step {
-        let (survivors, lost) = self.survivors_and_lost();
-        let (first, others) = (self.first_pod(), &self.details.first[1..]);
-        let pass_gate = |step: Step, pod: &str| {
-            if self.pod_spec().prevents_stale_start() && !self.is_on_khepri() {
-                return step.repeat(recovery::pass_start_gate(self.target, pod));
-            }
-            step
-        };
-
-        let detail = "may lose the newest queues and users";
-        let step = Step::destroys(
-            Danger::MayLoseData,
-            Verb::FORCE_BOOT,
-            self.details.first.join(", "),
-            detail,
-        );
-        let step = pass_gate(step, first)
-            .repeat(membership::boot_survivors(&survivors, &lost).op(self.target, first));
-        others.iter().map(String::as_str).fold(step, pass_gate)
-    }
-
-    pub(super) fn take_over_queues(&self) -> Step {
-        let (survivors, lost) = self.survivors_and_lost();
-        let pods = &self.details.lost;
-
-        let mut result = format!("Forgot {}", pods.join(", "));
-        let emptied = without_copies(self.input.queues, pods);
-        if !emptied.is_empty() {
-            result += &format!("; now empty: {}", named(&emptied));
-        }
-
-        Step::destroys(
-            Danger::MayLoseData,
-            Verb::FORGET,
-            pods.join(", "),
-            "moves all queues to the survivors",
-        )
-        .done(result)
-        .effects(consequences(self.input.queues, pods))
-        .loses(pods.iter().cloned().map(Loss::Broker))
-        .loses([Loss::ReplicatedMessages])
-        .repeat(membership::take_over_queues(&survivors, &lost).op(self.target, self.first_pod()))
-    }
-
-    /// The brokers' names, such as `rabbit@q-0.q-headless`.
-    fn survivors_and_lost(&self) -> (Vec<String>, Vec<String>) {
-        let names = |pods: Vec<&String>| pods.iter().map(|it| self.evidence.name_of(it)).collect();
-        let (lost, survivors) =
-            self.names.pods.iter().partition(|pod| self.details.lost.contains(pod));
-        (names(survivors), names(lost))
-    }
+/// The brokers that giving up would leave running if their nodes are only cut off.
+pub(crate) fn cut_off_brokers(input: &RecoveryInput<'_>) -> Vec<CutOffBroker> {
+    Recovery::new(input).map(|recovery| recovery.cut_off_brokers()).unwrap_or_default()
 }
 
 impl Recovery<'_> {
@@ -165,6 +111,21 @@ impl Recovery<'_> {
         self.evidence.node(pod)?.absence
     }
 
+    /// Whether the recovery had finished, and a survivor has since restarted without its fence.
+    fn only_lacks_fence(&self) -> bool {
+        self.state.awaits_replacements()
+            && self.details.lost == self.state.journal.given_up
+            && self.details.first.iter().all(|pod| self.serves_clients(pod))
+    }
+
+    /// `None` if no broker is given up, or the record of when is lost.
+    pub(super) fn given_up_at(&self) -> Option<Timestamp> {
+        if self.state.journal.given_up.is_empty() {
+            return (self.input.strategy == Strategy::GiveUp).then_some(self.evidence.taken);
+        }
+        self.input.in_progress?.given_up_at
+    }
+
     fn hold_back_for_good(&self) -> Step {
         let lost = &self.details.lost;
         let close_gate = self.hold(&self.state.journal.given_up);
@@ -177,18 +138,24 @@ impl Recovery<'_> {
         if !is_set_usable {
             step = statefulset::remove(self.state, step);
         }
-
-        // If its node returns, a pod that is past the gate would start its broker again.
-        for pod in self.state.pods.iter().filter(|pod| lost.contains(&pod.name)) {
-            let is_before_gate =
-                matches!(pod.state, PodState::Unschedulable(_) | PodState::HeldBack);
-            if !(is_before_gate && pod.object.spec.has_start_gate()) {
-                step = self.delete_lost_pod(step, &pod.name);
-            }
+        step = roll::delete_stuck_pods(self.state, step, &self.stuck_survivors());
+        if !is_set_usable {
+            step = statefulset::apply(self.state, step, &self.with_gate());
         }
 
-        step = roll::delete_stuck_pods(self.state, step, &self.stuck_survivors());
-        if is_set_usable { step } else { statefulset::apply(self.state, step, &self.with_gate()) }
+        // If its node returns, a pod that is past the gate would start its broker again. These go
+        // last, because until now someone else may have recreated one from the old template.
+        let waits = |pod: &BrokerPod| {
+            matches!(pod.state, PodState::Unschedulable(_) | PodState::HeldBack)
+                && pod.is_before_gate()
+        };
+        for name in lost {
+            let pod = self.state.pods.iter().find(|pod| pod.name == *name);
+            if !(is_set_usable && pod.is_none_or(waits)) {
+                step = self.delete_lost_pod(step, name);
+            }
+        }
+        step.action(RequireHeld(lost.clone()))
     }
 
     /// The ConfigMap repeats the journal's list, in case the journal is lost.
@@ -243,6 +210,13 @@ impl Recovery<'_> {
             append(&mut gate[list], &broker[list]);
         }
 
+        // This makes a new pod read the fence file before RabbitMQ starts.
+        let flags = format!("-run file eval {}", self.names.fence_file());
+        let mut containers = pod["containers"].as_array_mut().into_iter().flatten();
+        if let Some(broker) = containers.find(|it| it["name"] == self.names.container) {
+            prepend_variable(&mut broker["env"], "ERL_AFLAGS", &flags);
+        }
+
         let source = json!({"name": self.names.start_gate, "optional": true});
         append(&mut pod["volumes"], &json!([{"name": "mqctl-hold", "configMap": source}]));
 
@@ -287,15 +261,58 @@ impl Recovery<'_> {
             .internal()
     }
 
-    /// What mqctl can neither see nor enforce.
-    fn precaution(&self) -> Option<Text> {
-        let is_node_lost = |pod: &String| {
-            self.is_beyond_reach(pod) || self.absence_of(pod).is_some_and(Absence::is_node_lost)
-        };
+    fn into_give_up_plan(self, steps: Vec<Step>) -> Plan {
+        let mut warnings = Vec::from_iter(self.fence_warning());
+        if self.cut_off_brokers().iter().any(|broker| !broker.is_gone) {
+            let warning = format!("power off the unreachable nodes if you can: {IF_ONLY_CUT_OFF}");
+            warnings.push(warning.into());
+        }
 
-        let warning = "first make sure that every unreachable node is powered off; otherwise the \
-             old brokers could serve clients as a second cluster";
-        self.details.lost.iter().any(is_node_lost).then(|| warning.into())
+        let mut plan = self.into_plan(steps);
+        plan.warnings.extend(warnings);
+        plan
+    }
+}
+
+/// Reads the hold back from the pods themselves.
+#[derive(Debug)]
+struct RequireHeld(Vec<String>);
+
+impl Task for RequireHeld {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let Plan { target, names, .. } = run.plan;
+        let mut wanted = vec![
+            format!("statefulset/{}", names.stateful_set),
+            format!("configmap/{}", names.start_gate),
+        ];
+        wanted.extend(self.0.iter().map(|pod| format!("pod/{pod}")));
+
+        let found = run.read(&kubectl::get(target, &wanted)).require()?;
+        let state = ClusterState::from_objects(&found, names)?;
+        let Some(pod) = self.0.iter().find(|pod| !state.is_held(pod)) else { return Ok(()) };
+
+        let message = format!("something else removed the start gate from `{pod}`");
+        Err(Failure::new(ErrorKind::Mismatch, message)
+            .hint("pause whatever deploys the StatefulSet, then run the same command again")
+            .into())
+    }
+}
+
+/// Adds the words in front of any value that the variable already has.
+fn prepend_variable(variables: &mut Value, name: &str, words: &str) {
+    let mut existing = variables.as_array_mut().into_iter().flatten();
+    match existing.find(|variable| variable["name"] == name) {
+        // A value from a Secret or ConfigMap can't be extended. The probe then reports the gap.
+        Some(variable) => {
+            if let Some(value) = variable["value"].as_str() {
+                variable["value"] = json!(format!("{words} {value}"));
+            }
+        }
+        None => append(variables, &json!([{"name": name, "value": words}])),
     }
 }
 

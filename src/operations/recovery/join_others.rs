@@ -275,7 +275,7 @@ impl Task for VerifyStreams {
         }
 
         let result = if is_verified {
-            "No stream lost messages"
+            "No stream is shorter than before the new brokers joined"
         } else {
             "Could not check the streams for lost messages: their earlier lengths are unknown"
         };

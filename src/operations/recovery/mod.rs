@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 
 use crate::chart::{ChartRef, PARALLEL, POLICY, ResourceNames};
 use crate::diagnosis::outage::evidence::absence::Absence;
-use crate::diagnosis::outage::evidence::broker_reading::MetadataStore;
+use crate::diagnosis::outage::evidence::broker_reading::{BrokerReading, MetadataStore};
+use crate::diagnosis::outage::evidence::read_brokers::PartialReading;
 use crate::diagnosis::outage::evidence::{BrokerEvidence, Evidence};
 use crate::diagnosis::outage::strategy::{Strategy, StrategyDetails};
 use crate::engine::absent::Tolerance;
@@ -40,6 +41,7 @@ use start_first::ForceBootMethod;
 pub mod abandon;
 mod backup_data;
 pub mod deployed_chart;
+pub(crate) mod fence;
 pub(crate) mod give_up;
 mod hold_back;
 mod join_others;
@@ -55,6 +57,7 @@ mod secrets;
 pub(crate) mod selection;
 pub mod start_first;
 mod start_together;
+pub(crate) mod take_over;
 pub(crate) mod volume_reader;
 pub(crate) mod way_forward;
 
@@ -66,6 +69,8 @@ pub struct RecoveryInput<'a> {
     pub release: &'a Release,
     pub state: &'a Live,
     pub evidence: &'a Evidence,
+    /// What this run read. Unlike the evidence, it covers the brokers that were given up.
+    pub(crate) readings: &'a [PartialReading],
     /// Empty if no broker could list them.
     pub queues: &'a ClusterQueues,
     pub strategy: Strategy,
@@ -73,6 +78,8 @@ pub struct RecoveryInput<'a> {
     pub force_boot_method: ForceBootMethod,
     /// Whether mqctl may create helper pods, which read and change the volumes.
     pub helper_pods: bool,
+    /// The user has said that the lost brokers' machines are off.
+    pub is_powered_off: bool,
     /// The journal record of an interrupted run.
     pub in_progress: Option<&'a RecoveryInProgress>,
     /// Secrets that the pods refer to but that don't exist.
@@ -216,6 +223,7 @@ impl<'a> Recovery<'a> {
         warnings.extend(self.interruption_warning());
         warnings.extend(self.image_tag_warning());
         warnings.extend(self.no_backup_warning());
+        warnings.extend(self.unread_volumes_warning());
         if self.state.stateful_set.as_ref().is_some_and(|set| !set.settled)
             && self.final_spec.update_strategy.is_paused()
         {
@@ -281,6 +289,22 @@ impl<'a> Recovery<'a> {
         }
     }
 
+    /// With all the evidence, mqctl might have refused to force the boot.
+    fn unread_volumes_warning(&self) -> Option<Text> {
+        let unread = self.evidence.unread_volumes();
+        if unread.is_empty() || self.input.strategy != Strategy::ForceBoot || self.is_resumed() {
+            return None;
+        }
+
+        let recover = mqctl!["recover", self.profile.name];
+        let warning = format!(
+            "the data on {} hasn't been read, and may show a way that loses nothing; to find \
+             out, run: ",
+            unread.join(", ")
+        );
+        Some(text![warning, recover])
+    }
+
     fn interruption_warning(&self) -> Option<Text> {
         let earlier = self.input.in_progress.filter(|earlier| !earlier.is_serving)?.strategy;
         let effect = if !self.state.journal.given_up.is_empty() {
@@ -339,6 +363,12 @@ impl Recovery<'_> {
     }
 
     fn save_progress(&self) -> Step {
+        // A replacement only gets this far once the old brokers are gone.
+        let mut cut_off = self.cut_off_brokers();
+        for broker in &mut cut_off {
+            broker.is_gone |= self.input.strategy == Strategy::Replace;
+        }
+
         let progress = RecoveryInProgress {
             strategy: self.input.strategy,
             details: self.details.clone(),
@@ -350,6 +380,8 @@ impl Recovery<'_> {
                 None => self.wants_copies(),
             },
             is_serving: false,
+            given_up_at: self.given_up_at(),
+            cut_off,
         };
 
         Step::changes(
@@ -446,6 +478,10 @@ impl Recovery<'_> {
         self.input.strategy == Strategy::KhepriStandalone
             && self.still_lost() == self.details.lost
             && self.details.lost.iter().all(is_counted)
+    }
+
+    fn fresh_reading(&self, pod: &str) -> Option<&BrokerReading> {
+        self.input.readings.iter().find(|it| it.pod.name == pod)?.reading.as_ref().ok()
     }
 
     fn serves_clients(&self, pod: &str) -> bool {

@@ -31,7 +31,7 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::live::credentials::{self, UnfinishedRotation};
 use crate::live::failed_read::{FailedRead, Read};
-use crate::live::journal::RecoveryInProgress;
+use crate::live::journal::recovery::{CutOffBroker, RecoveryInProgress};
 use crate::live::observe::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::live::observe::{
     StateQuery, fetch_volume_nodes, require_permissions_in, require_readable_journal,
@@ -144,20 +144,42 @@ impl Outage {
             queues: ClusterQueues::default(),
             saved,
         };
-        if outage.has_old_cluster_returned() {
-            outage.change_given_up(Vec::new());
-        }
+        outage.compare_given_up_with_fences();
         Ok(outage)
     }
 
-    /// Whether brokers that were given up got back in before the cluster could forget them.
-    fn has_old_cluster_returned(&self) -> bool {
+    /// Corrects the record of the brokers that were given up, if the survivors contradict it.
+    fn compare_given_up_with_fences(&mut self) {
         let given_up = &self.state.journal.given_up;
-        let are_members = |node: &BrokerEvidence| {
-            node.runs && given_up.iter().all(|pod| node.listed_members().contains(pod))
-        };
-        self.readings.nodes.iter().any(|node| node.runs() && given_up.contains(&node.pod.name))
-            && self.evidence().nodes.iter().any(are_members)
+        let evidence = self.evidence();
+
+        let mut fenced = Vec::new();
+        let mut is_whole_again = false;
+        for node in &self.readings.nodes {
+            let Ok(reading) = &node.reading else { continue };
+            let members = evidence.node(&node.pod.name).map_or(&[][..], |it| it.listed_members());
+
+            fenced.extend(reading.fenced.iter().filter(|pod| !members.contains(pod)));
+            is_whole_again |= node.runs() && given_up.iter().all(|pod| members.contains(pod));
+        }
+
+        // The fence outlives both ConfigMaps. If each side has fenced off the other, the user went
+        // back to the old brokers, and only the record could tell.
+        let fenced = evidence.pods_where(|node| fenced.contains(&&node.pod));
+        if given_up.is_empty() && (1..evidence.nodes.len()).contains(&fenced.len()) {
+            return self.change_given_up(fenced);
+        }
+
+        // A listed broker that runs may be part of the old cluster. Only a missing fence proves
+        // that the survivors never left it, because nothing else changes until there is one.
+        let (listed, survivors): (Vec<_>, Vec<_>) =
+            self.readings.nodes.iter().partition(|node| given_up.contains(&node.pod.name));
+        let is_unfenced =
+            survivors.iter().all(|it| it.reading.as_ref().is_ok_and(|it| it.fenced.is_empty()));
+        if is_whole_again && is_unfenced && listed.iter().any(|node| node.runs()) {
+            self.change_given_up(Vec::new());
+            self.state.is_hold_record_damaged = self.state.journal.recovery.is_none();
+        }
     }
 
     /// The brokers that were given up and have since returned, if they now hold the only data within
@@ -325,6 +347,33 @@ impl Outage {
     ) -> Result<Plan, Failure> {
         discovery::require_stateful_set(&self.release)?;
 
+        self.with_input(selected, command, chart, timeout, |input| match selected.strategy {
+            _ if selected.abandons => recovery::abandon::abandon(input),
+            Strategy::Replace => recovery::replace::replace(input),
+            Strategy::GiveUp => recovery::give_up::give_up(input),
+            _ => recovery::recover(input),
+        })
+    }
+
+    /// The brokers that this strategy would leave running if their nodes are only cut off.
+    pub(crate) fn cut_off_brokers(&self, selected: &SelectedStrategy) -> Vec<CutOffBroker> {
+        self.with_input(
+            selected,
+            "recover",
+            None,
+            Duration::ZERO,
+            recovery::give_up::cut_off_brokers,
+        )
+    }
+
+    fn with_input<T>(
+        &self,
+        selected: &SelectedStrategy,
+        command: &'static str,
+        chart: Option<&DeployedChart>,
+        timeout: Duration,
+        planner: impl FnOnce(&RecoveryInput<'_>) -> T,
+    ) -> T {
         let force_boot_method = match (selected.force_boot_method, chart) {
             (ForceBootMethod::Chart, None) => ForceBootMethod::StatefulSet,
             (method, _) => method,
@@ -346,6 +395,8 @@ impl Outage {
             release: &self.release,
             state: &self.state,
             evidence: &self.readings.evidence,
+            readings: &self.readings.nodes,
+            is_powered_off: selected.is_powered_off,
             strategy: selected.strategy,
             details: &details,
             queues: &self.queues,
@@ -357,13 +408,7 @@ impl Outage {
             rotation: self.rotation,
             timeout,
         };
-
-        match selected.strategy {
-            _ if selected.abandons => recovery::abandon::abandon(&input),
-            Strategy::Replace => recovery::replace::replace(&input),
-            Strategy::GiveUp => recovery::give_up::give_up(&input),
-            _ => recovery::recover(&input),
-        }
+        planner(&input)
     }
 
     /// Returns the plan that saves the first readings of this outage in the cluster.

@@ -26,7 +26,7 @@ use crate::operations::brokers::statefulset;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueType};
 use crate::rabbitmq::{membership, pod_of};
 use crate::text::plurals::{count, named};
-use crate::text::{mqctl, text};
+use crate::text::{Text, mqctl, text};
 
 /// After an interruption, the plan starts over, since every step is safe to repeat.
 ///
@@ -51,7 +51,7 @@ pub fn replace(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     steps.push(recovery.save_progress());
 
     // The broker leaves.
-    steps.push(replacement.stop_broker());
+    steps.push(recovery.once_old_brokers_are_gone(replacement.stop_broker()));
     steps.push(replacement.forget());
     steps.push(replacement.empty_volume());
 
@@ -94,13 +94,15 @@ fn replace_given_up(recovery: Recovery<'_>) -> Result<Plan, Failure> {
 
     let stop =
         Step::destroys(Danger::DeletesData, Verb::REPLACE, &pods, "loses whatever only they had")
-            .effects(["The other brokers keep serving clients"]);
+            .effects(lost.iter().map(|pod| recovery.describe_old_data(pod)));
+    let stop = recovery.once_old_brokers_are_gone(stop);
     let stop = statefulset::remove(state, stop).done(format!("Deleted the pods of {pods}"));
     steps.push(lost.iter().fold(stop, |step, pod| recovery.delete_lost_pod(step, pod)));
     steps.extend(
         lost.iter().map(|pod| Replacement { recovery: &recovery, queues, pod }.empty_volume()),
     );
 
+    steps.push(recovery.lift_fence());
     steps.push(recovery.start_replacements());
     steps.extend(lost.iter().map(|pod| recovery.join(pod).internal()));
     let ready = Condition::Ready(release.names.pods.clone());
@@ -118,8 +120,12 @@ fn replace_given_up(recovery: Recovery<'_>) -> Result<Plan, Failure> {
     steps.push(recovery.verify_brokers());
     steps.push(recovery.verify_queues());
 
+    // The data check only covers the survivors, so its good news must not be the last word.
+    let old_data: Vec<Text> =
+        lost.iter().map(|pod| recovery.describe_old_data(pod).into()).collect();
     let mut plan = recovery.into_plan(steps);
     plan.next_steps[0] = text![&release.profile.name, " has all its brokers again."];
+    plan.next_steps.extend(old_data);
     Ok(plan)
 }
 
@@ -150,6 +156,30 @@ impl Recovery<'_> {
         Err(Failure::before_changes(ErrorKind::Mismatch, message)
             .hint(forget.comment("only if you gave up on it; deletes the queues that only it has"))
             .hint(retry.comment("afterward")))
+    }
+
+    /// Says what's known about the volume of a broker that was given up, and where its data goes.
+    fn describe_old_data(&self, pod: &str) -> String {
+        let last_write = self.fresh_reading(pod).and_then(|reading| reading.last_write);
+        let finding = match (last_write, self.given_up_at()) {
+            (Some(written), Some(given_up)) if written > given_up => format!(
+                "{pod} kept writing to its queues after the recovery, until {written}, so it may \
+                 have confirmed messages that the survivors never got"
+            ),
+            (Some(written), Some(_)) => {
+                format!("{pod} last wrote to its queues before the recovery, at {written}")
+            }
+            _ => format!("mqctl couldn't check whether {pod} kept running after the recovery"),
+        };
+
+        if self.gets_new_claim(pod) {
+            return format!("{finding}; its data goes with its PVC");
+        }
+        format!("{finding}; its data is kept in {}/mqctl-copy-of-{pod}.*", self.names.data_dir)
+    }
+
+    fn gets_new_claim(&self, pod: &str) -> bool {
+        self.details.with_new_claims.iter().any(|it| it == pod) || !self.input.helper_pods
     }
 
     /// From here on, an interrupted run is finished by starting all brokers.
@@ -299,9 +329,7 @@ impl Replacement<'_> {
 
     fn empty_volume(&self) -> Step {
         let Self { recovery, pod, .. } = *self;
-        if recovery.details.with_new_claims.iter().any(|it| it == pod)
-            || !recovery.input.helper_pods
-        {
+        if recovery.gets_new_claim(pod) {
             return self.delete_claim();
         }
 

@@ -78,6 +78,11 @@ pub(crate) fn abandon(context: &Context, name: Option<&str>) -> Result<ExitCode>
     let mut outage = Outage::read(context, name, true, &RECOVER_PERMISSIONS)?;
     let Some(interrupted) = outage.recovery_in_progress() else { return Ok(ExitCode::Success) };
 
+    // Only a survivor's fence may be left to show this.
+    if !outage.state.journal.given_up.is_empty() {
+        return Err(outage.state.given_up_refusal(&outage.release.profile).into());
+    }
+
     outage.read_volumes(context, "abandon", true)?;
     let selected = SelectedStrategy { abandons: true, ..interrupted.into() };
     run_recovery(context, &mut outage, &selected, "abandon")

@@ -7,6 +7,7 @@ use super::replace::needing_new_claims;
 use super::start_first::ForceBootMethod;
 use super::way_forward;
 use crate::context::Context;
+use crate::diagnosis::outage::evidence::BrokerEvidence;
 use crate::diagnosis::outage::strategy::next_step::NextStep;
 use crate::diagnosis::outage::strategy::{
     Keep, Request, Strategy, StrategyDetails, StrategyOption, evaluate, evaluate_all, recommended,
@@ -14,6 +15,7 @@ use crate::diagnosis::outage::strategy::{
 use crate::error::{ErrorKind, Failure};
 use crate::live::journal::recovery::RecoveryInProgress;
 use crate::text::mqctl;
+use crate::ui::output;
 
 pub(crate) struct SelectedStrategy {
     pub(crate) strategy: Strategy,
@@ -21,11 +23,19 @@ pub(crate) struct SelectedStrategy {
     pub(crate) force_boot_method: ForceBootMethod,
     /// The strategy is abandoned instead of carried out.
     pub(crate) abandons: bool,
+    /// The user has said that the lost brokers' machines are off.
+    pub(crate) is_powered_off: bool,
 }
 
 impl SelectedStrategy {
     pub(crate) fn new(strategy: Strategy, details: StrategyDetails) -> Self {
-        Self { strategy, details, force_boot_method: ForceBootMethod::Live, abandons: false }
+        Self {
+            strategy,
+            details,
+            force_boot_method: ForceBootMethod::Live,
+            abandons: false,
+            is_powered_off: false,
+        }
     }
 }
 
@@ -133,24 +143,39 @@ pub(crate) fn select_if_allowed(
     Err(way_forward::refusal(context, outage, message).into())
 }
 
-/// Ends a dry run that can't recommend anything because it skipped a volume. The real run reads
-/// that volume first, so any plan or refusal shown now could be wrong.
-pub(crate) fn require_evidence_for_dry_run(
+/// Returns the likely strategy if a dry run can't recommend one because it skipped a volume. That
+/// is the usual deadlock, in which the brokers only have to start together.
+///
+/// # Errors
+/// Any guess would be too uncertain, or the user asked for another strategy.
+pub(crate) fn guess_for_dry_run(
     outage: &Outage,
     options: &[StrategyOption],
-) -> Result<(), Failure> {
-    let readings = &outage.readings;
-    let unread = readings.evidence.pods_where(|node| {
-        node.is_unknown() && node.absence.is_none() && readings.skipped.contains(&node.pod)
-    });
+    requested: Option<Strategy>,
+) -> Result<Option<SelectedStrategy>, Failure> {
+    let evidence = outage.evidence();
+    let mut unread = evidence.unread_volumes();
+    unread.retain(|pod| outage.readings.skipped.contains(pod));
+
     let has_plan = recommended(options).is_some() || resumable(outage, Request::Any).is_some();
     if unread.is_empty() || has_plan {
-        return Ok(());
+        return Ok(None);
+    }
+
+    let unread = unread.join(", ");
+    let is_usual = evidence.unstartable().is_empty()
+        && !evidence.nodes.iter().any(BrokerEvidence::is_blank)
+        && requested.is_none_or(|strategy| strategy == Strategy::Together);
+    if is_usual {
+        output::print_warning(format!(
+            "this is only the likely plan; the real run first reads the data on {unread}, and \
+             chooses another if this one could lose anything"
+        ));
+        return Ok(Some(SelectedStrategy::new(Strategy::Together, StrategyDetails::default())));
     }
 
     let message = format!(
-        "the safest recovery depends on the data on {}, which a dry run doesn't read",
-        unread.join(", ")
+        "the safest recovery depends on the data on {unread}, which a dry run doesn't read"
     );
     let recover = mqctl!["recover", outage.release.profile.name];
     Err(Failure::before_changes(ErrorKind::Unreachable, message)

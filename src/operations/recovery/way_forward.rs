@@ -99,8 +99,7 @@ fn if_cause_remains(outage: &Outage) -> Option<Text> {
     if evidence.may_have_usable_data() || is_blocked || outage.has_invalid_configuration() {
         return None;
     }
-    if let Some(node) = evidence.unknown().find(|node| node.absence.is_none()) {
-        let pod = &node.pod;
+    if let Some(pod) = evidence.unread_volumes().first() {
         return Some(
             format!("fix what keeps mqctl from reading {pod}'s volume, then try again").into(),
         );

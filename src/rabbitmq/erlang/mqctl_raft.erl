@@ -2,7 +2,7 @@
 %% coordinator and each quorum queue are such clusters.
 -module(mqctl_raft).
 
--export([shrink/2]).
+-export([shrink/2, can_edit_state/0]).
 
 
 %% Reduces the named cluster to its members on these brokers, which must all respond. The caller has
@@ -10,30 +10,65 @@
 -spec shrink(atom(), [node(), ...]) -> ok.
 shrink(Name, Brokers) ->
     Survivors = [ {Name, Broker} || Broker <- Brokers ],
-    {_Position, Best, Members} = lists:max([ describe(Server) || Server <- Survivors ]),
+    Descriptions = [ describe(Server) || Server <- Survivors ],
+    {_Position, Best, Members} = lists:max(Descriptions),
+    IsEditable = not lists:keymember(unknown, 1, Descriptions),
 
     case Members -- Survivors of
         [] -> ok;
         Lost when 2 * length(Lost) < length(Members) ->
             lists:foreach(fun(Server) -> remove(Best, Server) end, Lost);
-        Lost -> force(Best, Members -- Lost)
+        Lost -> force(Best, Members -- Lost, IsEditable)
+    end.
+
+
+%% Whether this version of Ra has been tested with `within` and `append_membership`. They are, in
+%% order, those of RabbitMQ 3.8.19, 3.9.9, 3.10.8, 3.12.13, 3.13.7, 4.0.5, 4.1.3, 4.2.5 and 4.3.
+-spec can_edit_state() -> boolean().
+can_edit_state() ->
+    application:load(ra),
+    {ok, Version} = application:get_key(ra, vsn),
+    {ok, Minor, _Patch} = io_lib:fread("~d.~d", Version),
+    lists:member(Minor,
+                 [[1, 1], [2, 0], [2, 2], [2, 6], [2, 13], [2, 14], [2, 16], [2, 17], [3, 1]]).
+
+
+%% A member's position in the log is `unknown` unless its state is one that mqctl can edit.
+describe(Server) ->
+    case can_edit_state() andalso inspect(Server) of
+        false ->
+            {ok, Members, _Leader} = ra:members({local, Server}, 20000),
+            {unknown, Server, Members};
+        Description ->
+            Description
     end.
 
 
 %% Positions sort in the order that Raft compares logs. A leader is never behind its followers, even
-%% if it was asked first.
-describe(Server) ->
+%% if it was asked first. Returns `false` if the state lacks a field that `append_membership` needs.
+inspect(Server) ->
     Caller = self(),
-    Report =
-        fun(Role, #{log := Log, cluster := Cluster} = State) ->
+    Describe =
+        fun(Role,
+            #{
+              log := Log,
+              cluster := Cluster,
+              current_term := _,
+              cluster_index_term := {_, _},
+              cluster_change_permitted := _
+             }) ->
                 {Index, Term} = ra_log:last_index_term(Log),
-                Caller !
-                    {mqctl_member, {{Term, Role =:= leader, Index}, Server, maps:keys(Cluster)}},
-                State
+                {{Term, Role =:= leader, Index}, Server, maps:keys(Cluster)};
+           (_Role, _OtherShape) ->
+                false
         end,
-    within(Server, Report),
+    within(Server,
+           fun(Role, State) ->
+                   Caller ! {mqctl_member, Server, Describe(Role, State)},
+                   State
+           end),
     receive
-        {mqctl_member, {_, Server, _} = Description} -> Description
+        {mqctl_member, Server, Description} -> Description
     end.
 
 
@@ -49,13 +84,17 @@ remove(Survivor, Lost) ->
 
 
 %% Ra can only force a cluster down to one member, and not at all before RabbitMQ 3.12.
-force(Best, Survivors) ->
+force(Best, Survivors, IsEditable) ->
     case Survivors =:= [Best] andalso mqctl_versions:can_shrink_raft_cluster() of
         true ->
             ok = ra_server_proc:force_shrink_members_to_current_member(Best);
-        false ->
+        false when IsEditable ->
             within(Best, fun(Role, State) -> append_membership(Best, Survivors, Role, State) end),
-            ok = ra:trigger_election(Best)
+            ok = ra:trigger_election(Best);
+        false ->
+            mqctl_errors:fail("mqctl has not been tested with this version of Ra, and Ra itself "
+                              "cannot continue `~ts` with its ~b surviving members",
+                              [element(1, Best), length(Survivors)])
     end.
 
 

@@ -14,7 +14,7 @@ read(#{<<"details">> := Details} = Input) ->
     Requested = [ binary_to_atom(Detail, utf8) || Detail <- Details ],
     WhileRunning = [ Field
                      || IsRunning =:= true,
-                        Field <- [flagsOff, users, serving, wal, dataId | Requested] ],
+                        Field <- [flagsOff, users, serving, wal, dataId, fenced | Requested] ],
     {AboutQueues, Others} =
         lists:partition(fun(Field) -> Field =:= impaired orelse Field =:= queueReport end,
                         WhileRunning),
@@ -79,6 +79,8 @@ fact(wal, _) ->
     #{bytes => lists:sum(Sizes), limit => Limit};
 fact(dataId, _) ->
     mqctl_data_id:read();
+fact(fenced, _) ->
+    mqctl_fence:fenced();
 fact(diskLimit, _) ->
     integer(rabbit_disk_monitor:get_disk_free_limit());
 fact(diskFree, _) ->

@@ -1,8 +1,9 @@
 %% Turns the surviving brokers into a cluster of their own. The input lists the `survivors`,
-%% including this broker, and the `lost` ones. Every call is safe to retry.
+%% including this broker, and the `lost` ones. It has a `fence` if those may still be running. Every
+%% call is safe to retry.
 -module(mqctl_survivors).
 
--export([boot/1, take_over/1]).
+-export([boot/1, queues/1, take_over/1]).
 
 
 %% Gets the metadata store working without the lost brokers. Fails until this broker is running.
@@ -60,6 +61,18 @@ promote_mirrors(Survivors, Lost) ->
                                lists:member(Broker, Survivors) ]] ].
 
 
+%% Each queue that should outlive its clients, with the brokers that have a copy. Unlike a full
+%% listing, this doesn't wait for any queue or broker.
+-spec queues(map()) -> [map()].
+queues(_Input) ->
+    require_running(node()),
+    [ #{vhost => Vhost, name => Name, brokers => hosts(Queue)}
+      || Queue <- mqctl_queues:shared(mqctl_queues:all()),
+         amqqueue:is_durable(Queue),
+         not amqqueue:is_auto_delete(Queue),
+         [Vhost, Name] <- [mqctl_queues:names(Queue)] ].
+
+
 %% Makes every queue available without the lost brokers, and then forgets those. A queue that has no
 %% surviving member comes back empty, with its bindings.
 -spec take_over(map()) -> ok.
@@ -105,17 +118,23 @@ definitions_file() ->
     filename:join(mqctl_versions:data_dir(), "mqctl-lost-queues").
 
 
-prepare(#{<<"survivors">> := SurvivorNames, <<"lost">> := LostNames}) ->
+prepare(#{<<"survivors">> := SurvivorNames, <<"lost">> := LostNames} = Input) ->
     mqctl_members:lock(),
     [Survivors, Lost] = [ lists:map(fun erlang:binary_to_atom/1, Names)
                           || Names <- [SurvivorNames, LostNames] ],
 
+    %% A member that responds isn't lost. One that was already forgotten just has to be shut out.
     Connected = [ Broker || Broker <- Lost, lists:member(Broker, nodes()) ],
+    Members = mqctl_errors:or_else(fun() -> mqctl_versions:members() end, Lost),
     Replies = lists:zip(Connected, erpc:multicall(Connected, erlang, node, [], 5000)),
-    [ mqctl_errors:fail("`~s` is still running", [Broker]) || {Broker, {ok, _}} <- Replies ],
+    [ mqctl_errors:fail("`~s` is still running", [Broker])
+      || {Broker, {ok, _}} <- Replies, lists:member(Broker, Members) ],
 
-    %% The connection to a powered-off node takes a minute to time out.
-    lists:foreach(fun erlang:disconnect_node/1, Connected),
+    %% Either way the connections are closed. One to a powered-off node takes a minute to time out.
+    case Input of
+        #{<<"fence">> := _} -> mqctl_fence:close(Input);
+        _ -> lists:foreach(fun erlang:disconnect_node/1, Connected)
+    end,
     {Survivors, Lost}.
 
 

@@ -74,6 +74,27 @@ fn each_function(world: &mut World) {
     assert_eq!(modules_of_mqctl(world), modules_before, "mqctl left code in the broker");
 }
 
+/// The fence's own code needs a second broker, so this file is only a stand-in for it.
+fn fence(caller: &Caller<'_>) {
+    let split =
+        json!({"survivors": [caller.node()], "lost": ["rabbit@gone"], "fence": "/tmp/fence"});
+    let write =
+        |code: &str| caller.world.namespace.shell("mq-0", &format!("echo '{code}' >/tmp/fence"));
+
+    write("ok.");
+    caller.assert_fails(Function::CloseFence, split.clone(), "can still connect");
+    write("erlang:set_cookie(rabbit@gone, other).");
+    caller.call_twice(Function::CloseFence, split.clone());
+
+    caller.call_twice(Function::LiftFence, split);
+    let is_open =
+        eval(caller.world, "mq-0", "auth:get_cookie(rabbit@gone) =:= erlang:get_cookie().");
+    assert_eq!(is_open.trim(), "true");
+
+    let own = caller.world.namespace.object("pod", "mq-0")["status"]["podIP"].take();
+    assert_eq!(caller.call(Function::FindAnswering, json!({"addresses": [own]})), json!([own]));
+}
+
 /// Asking an AMQP 1.0 connection for its sessions in the wrong way crashes it.
 fn amqp_sessions(caller: &Caller<'_>) {
     let connect = r#"
@@ -485,6 +506,9 @@ fn members(caller: &Caller<'_>) {
         caller.call_twice(function, json!({"survivors": [node], "lost": ["rabbit@gone"]}));
     }
     assert_eq!(caller.call(Function::VerifyStreams, json!({})), true);
+    let located = caller.call(Function::LocateQueues, json!({}));
+    assert_eq!(located[0]["brokers"], json!([node]), "{located}");
+    fence(caller);
     // A repeated call still succeeds, although the first one has deleted the record.
     caller.call_twice(Function::VerifyStreams, json!({}));
     assert_eq!(caller.call_twice(Function::SizesToRestore, json!({})), json!([]));

@@ -54,9 +54,10 @@ fn with_the_wizard(release: &mut Release) {
     halt(world, &["mq-1", "mq-2"]);
     until_first(world, "NODE-LOST");
 
-    let answers = [("No, continue without them", "j\r"), ("Type the release name", "mq\r")];
+    let answers = [("I don't know, but continue", "jj\r"), ("Type the release name", "mq\r")];
     let result = at_terminal_until(3, world, &["recover", NAME], &answers);
     assert!(result.contains("mq is serving clients, but not with all brokers"), "{result}");
+    assert!(result.contains("4 queues came back empty"), "{result}");
     drop(traffic);
 
     audit_without(release, &["mq-1", "mq-2"], true);
@@ -86,7 +87,21 @@ fn paused_survivor(release: &mut Release) {
     // The survivor is now a cluster of its own, so it needs no help to restart.
     restart(world, &["mq-1"]);
     audit_without(release, &["mq-0", "mq-2"], false);
+    close_an_open_fence(world);
     restore_redundancy(release);
+}
+
+fn close_an_open_fence(world: &World) {
+    let is_open = || world.mqctl(&["doctor", NAME]).stdout.contains("is open on mq-1");
+    assert!(!is_open());
+
+    let open =
+        "[erlang:set_cookie(N, erlang:get_cookie()) || N <- persistent_term:get(mqctl_fenced)].";
+    eval(world, "mq-1", open);
+    assert!(is_open());
+
+    world.mqctl(&["recover", NAME, "--strategy", "auto", "--yes"]).expect(3);
+    assert!(!is_open());
 }
 
 /// Kubernetes doesn't even create the survivor's pod, and the chart has no start gate.
@@ -242,7 +257,7 @@ fn lift_quota(world: &World) {
     world.namespace.kubectl(&["annotate", "pod", "mq-0", "quota=lifted"]);
 }
 
-fn restart(world: &World, pods: &[&str]) {
+pub(super) fn restart(world: &World, pods: &[&str]) {
     halt(world, pods);
     world.namespace.until("the survivors are back", BOOT, |namespace| {
         pods.iter().all(|pod| ready(&namespace.object("pod", pod)))
@@ -271,7 +286,7 @@ fn assert_unreplicated_are_back(world: &World, pod: &str) {
     }
 }
 
-fn run_last_hint(world: &World, failed: &RunResult) -> RunResult {
+pub(super) fn run_last_hint(world: &World, failed: &RunResult) -> RunResult {
     World::run(&mut shell(world, last_hint(failed)))
 }
 
@@ -280,7 +295,7 @@ fn last_hint(failed: &RunResult) -> &str {
 }
 
 /// Runs the command that `--strategy auto` suggests instead of deciding, and returns it.
-fn give_up(world: &World) -> String {
+pub(super) fn give_up(world: &World) -> String {
     let claims = world.namespace.claim_ids();
     let refusal = world.mqctl(&AUTO).expect(78).assert_stderr(&["mqctl force-boot mq --broker"]);
 
@@ -301,7 +316,7 @@ fn audit_without(release: &Release, lost: &[&'static str], may_lack_newest: bool
 }
 
 /// Neither time nor a deploy lets the old members start.
-fn assert_held_back(world: &World, pods: &[&str]) {
+pub(super) fn assert_held_back(world: &World, pods: &[&str]) {
     let are_held = || pods.iter().all(|pod| is_held(&world.namespace.object("pod", pod)));
     world.namespace.until("the old members are at the gate", BOOT, |_| are_held());
 
@@ -319,8 +334,9 @@ fn assert_held_back(world: &World, pods: &[&str]) {
 
 fn restore_redundancy(release: &Release) {
     let Release { world, ledger, .. } = release;
-    world.mqctl(&["recover", NAME, "--strategy", "replace", "--yes"]).expect(64);
-    world.mqctl(&["recover", NAME, "--strategy", "replace", "--confirm", NAME]).expect(0);
+    let replace = ["recover", NAME, "--strategy", "replace", "--powered-off"];
+    world.mqctl(&[&replace[..], &["--yes"]].concat()).expect(64);
+    world.mqctl(&[&replace[..], &["--confirm", NAME]].concat()).expect(0);
 
     world.assert_healthy();
     assert_no_trace(world);

@@ -213,7 +213,7 @@ fn give_up(world: &World, tool: Tool) {
     std::thread::sleep(SELF_HEALING);
     world.namespace.until("mq-1 is held back", BOOT, |it| is_held(&it.object("pod", "mq-1")));
 
-    release.mqctl("recover mq --strategy replace --confirm mq").expect(0);
+    release.mqctl("recover mq --strategy replace --powered-off --confirm mq").expect(0);
     argo.until_synced();
     release.assert_intact();
 }

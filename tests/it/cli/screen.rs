@@ -332,8 +332,8 @@ fn status_names_a_command_while_a_broker_starts() {
 #[test]
 fn each_screen_of_a_recovery_fits_a_standard_terminal() {
     let walks = [
-        (two_nodes_lost(), [("No, continue without them", "j\r"), ("to continue:", "\r")]),
-        (two_brokers_given_up(), [("quit", "\r"), ("to continue:", "\r")]),
+        (two_nodes_lost(), [("but continue", "j\r"), ("to continue:", "\r")]),
+        (two_brokers_given_up(), [("quit", "\r"), ("[y/N]", "\r")]),
         (all_brokers_waiting(), [("quit", "\r"), ("[y/N]", "\r")]),
     ];
 
@@ -357,13 +357,17 @@ fn each_screen_of_a_recovery_fits_a_standard_terminal() {
       prodmq-1   its volume is on a node that is gone or unreachable
       prodmq-2   its volume is on a node that is gone or unreachable
 
-      If you wait       Nothing changes and nothing is lost. mqctl shows what to
-                        fix.
-      If you continue   No known queue depends on prodmq-1, prodmq-2. The newest
-                        queues and users may be lost. No volume is deleted.
+      If you wait          Nothing changes and nothing is lost. mqctl shows what to
+                           fix.
+      If you continue      No known queue depends on prodmq-1, prodmq-2. The newest
+                           queues and users may be lost. No volume is deleted.
+      If they're running   The same, but brokers that are only cut off keep their
+                           clients and go on confirming messages, which the
+                           survivors never get.
 
-    Will prodmq-1 or prodmq-2 come back?
-    > Yes, or I'm not sure
-      No, continue without them
+    Is the power off on the nodes of prodmq-1 and prodmq-2?
+    > I don't know, so wait
+      Yes, continue without prodmq-1 and prodmq-2
+      I don't know, but continue
     ");
 }

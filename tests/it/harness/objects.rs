@@ -83,6 +83,13 @@ pub fn of_mqctl(kind: &str, name: &str) -> Value {
     json!({"kind": kind, "metadata": {"name": name, "labels": labels}})
 }
 
+/// The ConfigMap that holds this pod back at the start gate.
+pub fn hold(pod: &str) -> Value {
+    let mut hold = of_mqctl("ConfigMap", "prodmq-hold");
+    hold["data"] = json!({"pods": pod});
+    hold
+}
+
 /// Returns a Lease held by mqctl on another machine, valid for this many seconds.
 pub fn foreign_lease(seconds: u64) -> Value {
     json!({

@@ -150,6 +150,11 @@ impl Cell<'_> {
             return None;
         }
 
+        // A dry run skips the plan that reads volumes, and the real run may end after that one.
+        if run.stderr.lines().any(|line| is_plan_headline(line) && line.contains("Read the data")) {
+            return None;
+        }
+
         let planned = steps.iter().flat_map(|step| step["calls"].as_array().unwrap());
         let unquoted = |line: &str| line.replace(['\'', '\\'], "");
         let planned: String = planned.map(|call| unquoted(call.as_str().unwrap())).collect();

@@ -16,6 +16,8 @@ use crate::harness::world::World;
 use crate::recover::resume::nothing_is_left;
 
 const CONFIRMED: [&str; 6] = ["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"];
+const REPLACE: [&str; 7] =
+    ["recover", "prodmq", "--strategy", "replace", "--powered-off", "--confirm", "prodmq"];
 
 fn has_all_claims(world: &World) -> bool {
     PODS.iter().all(|pod| world.path(&format!("cluster/persistentvolumeclaim.data-{pod}")).exists())
@@ -59,17 +61,18 @@ fn serves_from_the_survivor_and_keeps_all_claims() {
       ·  Save the definitions          to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Hold back prodmq-1, prodmq-2  until replaced; no volume is touched
       !  Force-boot prodmq-0           DESTRUCTIVE: may lose the newest queues and users
+           First fences off prodmq-1, prodmq-2, so that the old data can't come back
       !  Forget prodmq-1, prodmq-2     DESTRUCTIVE: moves all queues to the survivors
            No known queue depends on prodmq-1, prodmq-2
 
     Existing risks: GRACE (use -v for details)
-    warning: first make sure that every unreachable node is powered off; otherwise the old brokers could serve clients as a second cluster
+    warning: power off the unreachable nodes if you can: brokers that are only cut off keep their clients and go on confirming messages, which the survivors never get
 
-    Use -v to see all 10 steps.
+    Use -v to see all 11 steps.
 
        0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s Held back prodmq-1, prodmq-2
-       0.0s Force-booted prodmq-0
+       0.0s Fenced off prodmq-1, prodmq-2, and force-booted prodmq-0
        0.0s Forgot prodmq-1, prodmq-2
        0.0s Clients can connect to prodmq-0
        0.0s `user` can log in
@@ -145,31 +148,33 @@ fn goes_back_to_the_old_brokers_if_the_survivor_is_lost() {
 #[test]
 fn replacing_the_volumes_takes_its_own_confirmation() {
     let world = two_brokers_given_up();
-    let replace = ["recover", "prodmq", "--strategy", "replace"];
+    let replace = &REPLACE[..5];
     assert_eq!(
         world.run(&CONFIRMED).assert_exit(78).hint(),
-        format!("mqctl {}", replace.join(" "))
+        "mqctl recover prodmq --strategy replace"
     );
-    assert_snapshot!(world.run(&[&replace[..], &["--yes"]].concat()).output(), @"
-    $ mqctl recover prodmq --strategy replace --yes   [exit 64]
+    assert_snapshot!(world.run(&[replace, &["--yes"]].concat()).output(), @"
+    $ mqctl recover prodmq --strategy replace --powered-off --yes   [exit 64]
     test / rabbitmq / prodmq     Recovery: replace prodmq-1, prodmq-2
 
       ·  Save the definitions        to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       !  Replace prodmq-1, prodmq-2  DESTRUCTIVE: loses whatever only they had
-           The other brokers keep serving clients
+           mqctl couldn't check whether prodmq-1 kept running after the recovery; its data goes with its PVC
+           mqctl couldn't check whether prodmq-2 kept running after the recovery; its data goes with its PVC
       !  Delete PVC data-prodmq-1    DESTRUCTIVE
       !  Delete PVC data-prodmq-2    DESTRUCTIVE
+      ~  Open the fence              so that the new brokers can join
       ~  Start prodmq-1, prodmq-2    with empty volumes
       ~  Restore queue members       for quorum queues, streams and the stream coordinator
 
-    Use -v to see all 14 steps.
+    Use -v to see all 15 steps.
 
     error: this deletes data and needs confirmation, but mqctl is not running interactively; nothing was changed
     hint: review the plan with --dry-run, then confirm with --confirm prodmq
     see: mqctl explain CONSENT
     ");
 
-    world.run(&[&replace[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
+    world.run(&REPLACE).assert_exit(0);
     nothing_is_left(&world);
     assert_eq!(world.journal()["givenUp"], Value::Null);
 }
@@ -187,19 +192,21 @@ fn finishes_after_each_kill_without_deleting_a_claim() {
 fn adds_a_gate_to_a_chart_without_one() {
     let world = two_nodes_lost();
     world.object("statefulset.prodmq", &stateful_set_with_policy("OrderedReady", false));
+    PODS[1..].iter().for_each(|pod| world.remove(&format!("chart/pod.{pod}")));
 
     let run = world.run(&FORCE_BOOT).assert_exit(3);
     let calls = run.plan_changes();
     let set = calls.iter().find(|call| call.fits("*--field-manager helm*")).unwrap().input();
     assert_eq!(set["spec"]["template"]["spec"]["initContainers"][0]["name"], "start-gate");
     assert_eq!(set["spec"]["updateStrategy"]["type"], "OnDelete");
+    assert!(set["spec"]["template"]["spec"]["containers"].to_string().contains("mqctl-fence"));
 }
 
 #[test]
 fn waiting_is_the_default_answer_and_shows_the_fix() {
     let world = two_nodes_lost();
     let mut session = at_terminal(&world, &["recover", "prodmq"]);
-    session.exp_string("No, continue without them").unwrap();
+    session.exp_string("I don't know, but continue").unwrap();
     session.send_line("").unwrap();
 
     let (words, code) = read_until_exit(session);
@@ -286,7 +293,7 @@ fn a_passing_error_costs_no_volume() {
     world.object("persistentvolumeclaim.data-prodmq-1", &claim);
     world.fail_times("*patch persistentvolume old*", 9, "Error from server: etcdserver: no leader");
 
-    let run = world.run(&["recover", "prodmq", "--strategy", "replace", "--confirm", "prodmq"]);
+    let run = world.run(&REPLACE);
     assert!(run.stderr.contains("no leader") && has_all_claims(&world), "{run}");
 }
 

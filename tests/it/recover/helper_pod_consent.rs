@@ -56,16 +56,26 @@ fn helper_pods_need_consent() {
 }
 
 #[test]
-fn a_dry_run_concludes_nothing_from_unread_volumes() {
+fn a_dry_run_shows_the_likely_plan_and_what_it_did_not_read() {
     for command in ["recover prodmq --strategy auto", "force-boot prodmq --broker 0"] {
         let args: Vec<&str> = command.split(' ').chain(["--dry-run"]).collect();
-        let run = ordered_deadlock().run(&args).assert_exit(69);
+        let run = ordered_deadlock().run(&args).assert_exit(0);
         run.assert_unchanged();
 
-        assert!(run.stderr.contains("prodmq-1, prodmq-2, which a dry run doesn't read"), "{run}");
-        assert!(run.stderr.contains("hint: mqctl recover prodmq"), "{run}");
-        assert!(!run.output().contains("lose"), "{run}");
+        assert!(run.stdout.contains("start all brokers together"), "{run}");
+        assert!(run.stderr.contains("first reads the data on prodmq-1, prodmq-2"), "{run}");
     }
+
+    let newest_first = ["recover", "prodmq", "--strategy", "newest-first", "--dry-run"];
+    let run = ordered_deadlock().run(&newest_first).assert_exit(69);
+    assert_eq!(run.hint(), "mqctl recover prodmq");
+}
+
+#[test]
+fn a_force_boot_says_that_unread_volumes_may_show_a_better_way() {
+    let args = ["force-boot", "prodmq", "--broker", "0", "--no-helper-pods", "--dry-run"];
+    let run = ordered_deadlock().run(&args).assert_exit(0);
+    assert!(run.output().contains("may show a way that loses nothing"), "{run}");
 }
 
 /// No pod has run since, and prodmq-0 would have joined a peer that served clients.

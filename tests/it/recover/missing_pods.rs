@@ -96,7 +96,7 @@ fn creates_no_pod_that_might_differ_from_the_controllers_or_lack_its_data() {
             edit_object(world, SET, |set| set["status"]["currentRevision"] = json!("zero"));
         }),
         ("held back", |world| {
-            let hold = objects::of_mqctl("ConfigMap", "prodmq-hold");
+            let hold = objects::hold("prodmq-2");
             world.object("configmap.prodmq-hold", &hold);
         }),
     ];

@@ -5,6 +5,7 @@ mod crash_loops;
 mod damaged_files;
 mod every_outage;
 mod evidence;
+mod fence;
 mod force_boot_by_chart;
 mod force_boot_interrupted;
 mod force_boot_script;
@@ -295,7 +296,7 @@ fn does_not_vouch_for_streams_that_it_could_not_compare() {
 
     let run = world.run(&STANDALONE).assert_exit(0);
     assert!(run.stderr.contains("Could not check the streams"), "{run}");
-    assert!(!run.stderr.contains("No stream lost"), "{run}");
+    assert!(!run.stderr.contains("No stream is shorter"), "{run}");
 }
 
 #[test]
@@ -315,8 +316,9 @@ fn starts_the_only_khepri_volume_alone() {
       ~  Hold back prodmq-0, prodmq-1        at the start gate (ConfigMap prodmq-hold)
       !  Force-boot prodmq-2                 DESTRUCTIVE: may lose the newest queues and users
       !  Forget prodmq-0, prodmq-1           DESTRUCTIVE: moves all queues to the survivors
-           Quorum queues and streams keep their messages, except perhaps the newest
-           Classic queues on prodmq-0, prodmq-1 come back empty
+           mqctl can't list the queues until a survivor has booted
+           Any queue that only prodmq-0, prodmq-1 had comes back empty, even a quorum queue or stream
+           The others may lack their newest messages
       ·  Wait for 3 brokers                  up to 10m
       +  Add prodmq-0 back to quorum queues
       +  Add prodmq-1 back to quorum queues
@@ -335,7 +337,7 @@ fn starts_the_only_khepri_volume_alone() {
        0.0s Added prodmq-0 back to quorum queues
        0.0s Added prodmq-1 back to quorum queues
        0.0s Added stream members
-       0.0s No stream lost messages
+       0.0s No stream is shorter than before the new brokers joined
        0.0s Restored queue members
        0.0s The cluster is healthy, and `user` can log in
        0.0s 37 queues, each with a leader, 1,204 messages

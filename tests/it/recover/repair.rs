@@ -232,7 +232,7 @@ fn changes_ordered_pods_to_parallel() {
 #[test]
 fn starts_held_pods_together_with_the_others() {
     let world = refused_step();
-    world.object("configmap.prodmq-hold", &objects::of_mqctl("ConfigMap", "prodmq-hold"));
+    world.object("configmap.prodmq-hold", &objects::hold("prodmq-2"));
     world.run(&RECOVER_AUTO).assert_exit(0);
     is_repaired(&world);
 }
@@ -280,7 +280,7 @@ fn repairs_stopped_brokers_through_helper_pods() {
     let world = emptied();
     let run = world.run(&RECOVER_AUTO).assert_exit(0);
     is_repaired(&world);
-    let laid = |call: &&stand_in::Call| call.stdin.contains("FLAGS");
+    let laid = |call: &&stand_in::Call| call.stdin.contains("<<'FLAGS'");
     assert_eq!(
         run.plan_changes().into_iter().filter(laid).count(),
         3,

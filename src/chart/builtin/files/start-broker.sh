@@ -59,4 +59,7 @@ rm -f "$gate"
 if [ ! -d "$dir/msg_stores" ] && [ ! -e "$dir/rabbit_serial" ]; then require_no_other_database; fi
 if uses_mnesia && [ ! -e "$dir/force_load" ]; then wait_until_safe; fi
 raise_open_files_limit
+
+# `mqctl recover` writes this file to keep out the brokers that the cluster went on without.
+if [ -e "$base/mqctl-fence" ]; then export ERL_AFLAGS="-run file eval $base/mqctl-fence ${ERL_AFLAGS:-}"; fi
 exec "$@"

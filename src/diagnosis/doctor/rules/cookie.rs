@@ -104,7 +104,8 @@ fn broker_with_wrong_cookie<'a>(
     let pod = pod_of(caller);
     let peer = snapshot.brokers.iter().find(|peer| peer.name() == pod && pod != broker.name())?;
     let are_both_read = broker.cookie().is_some() && peer.cookie().is_some();
-    if caller.starts_with("rabbitmqcli") || are_both_read {
+    let is_fenced_off = snapshot.cluster.journal.given_up.contains(&pod);
+    if caller.starts_with("rabbitmqcli") || are_both_read || is_fenced_off {
         return None;
     }
     let wrong = [peer, broker].into_iter().find(|broker| !broker.runs())?;

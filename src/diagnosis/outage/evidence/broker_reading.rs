@@ -60,6 +60,15 @@ pub struct BrokerReading {
     pub has_replicas: bool,
     /// The size of the queue data in bytes, by directory.
     pub bytes: BTreeMap<String, u64>,
+    /// When the queue data last changed. Only read if the broker isn't running.
+    #[serde(skip)]
+    pub last_write: Option<Timestamp>,
+    /// The pods that the fence file on the volume keeps out.
+    #[serde(skip)]
+    pub fenced: Vec<String>,
+    /// If the broker's container restarted, it wouldn't read a fence file.
+    #[serde(skip)]
+    pub forgets_fence: bool,
     /// The fingerprint of the Erlang cookie.
     pub cookie: Option<String>,
     pub vm: Option<VmReport>,
@@ -121,6 +130,9 @@ impl BrokerReading {
             upgrade_lock: written.contains_key("schema_upgrade_lock"),
             has_replicas: !section("replicas").trim().is_empty(),
             bytes: section("sizes").lines().filter_map(parse_size).collect(),
+            last_write: section("last-write").trim().parse().ok().map(Timestamp),
+            fenced: section("fence").split_whitespace().skip(1).map(str::to_owned).collect(),
+            forgets_fence: sections.contains_key("forgets-fence"),
             cookie: cookie.map(|fingerprint| fingerprint.long()),
             vm: vm_answer.and_then(VmReport::parse),
             vm_error: vm_error.map(str::to_owned),
@@ -277,6 +289,14 @@ pub struct VmReport {
     /// The members that the Khepri store lists.
     pub members: Option<Vec<String>>,
     pub raft: Option<RaftPosition>,
+    /// Whether mqctl can continue a Raft cluster with several members that aren't a majority. That
+    /// depends on the version of Ra.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub can_edit_raft: Option<bool>,
+    /// The brokers that were given up, and that can't connect to this one.
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    pub fenced: Option<Vec<String>>,
     #[serde(default, skip_serializing)]
     #[schemars(skip)]
     pub unavailable: Unavailable,
@@ -286,7 +306,7 @@ impl VmReport {
     /// Parses the VM's response and replaces broker names with pod names.
     fn parse(json: &str) -> Option<Self> {
         let mut report: Self = serde_json::from_str(json).ok()?;
-        let lists = [&mut report.downs, &mut report.up, &mut report.members];
+        let lists = [&mut report.downs, &mut report.up, &mut report.members, &mut report.fenced];
         for name in lists.into_iter().flatten().flatten() {
             *name = pod_of(name);
         }

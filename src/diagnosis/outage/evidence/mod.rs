@@ -159,6 +159,11 @@ impl Evidence {
         self.nodes.iter().filter(|node| node.is_unknown())
     }
 
+    /// Returns the unknown brokers whose volumes are within reach.
+    pub(crate) fn unread_volumes(&self) -> Vec<String> {
+        self.pods_where(|node| node.is_unknown() && node.absence.is_none())
+    }
+
     /// Returns the pods whose brokers no recovery can start, although they aren't blank.
     pub(crate) fn unstartable(&self) -> Vec<String> {
         self.pods_where(|node| {
@@ -184,12 +189,15 @@ impl Evidence {
             || self.nodes.iter().any(|node| node.runs)
     }
 
-    /// Returns whether some brokers were given up, and all the others are serving clients.
+    /// Returns whether some brokers were given up, and all the others are serving clients and keep
+    /// them out.
     pub fn is_waiting_for_replacements(&self) -> bool {
-        let is_held = |node: &BrokerEvidence| node.absence == Some(Absence::GivenUp);
-        self.nodes.iter().any(is_held)
-            && !self.nodes.iter().all(is_held)
-            && self.nodes.iter().all(|node| node.runs || is_held(node))
+        let held = self.pods_where(|node| node.absence == Some(Absence::GivenUp));
+        let mut fences = self.readings().filter_map(|it| it.vm.as_ref()?.fenced.as_ref());
+
+        (1..self.nodes.len()).contains(&held.len())
+            && self.nodes.iter().all(|node| node.runs || held.contains(&node.pod))
+            && fences.all(|fenced| held.iter().all(|pod| fenced.contains(pod)))
     }
 }
 
@@ -285,6 +293,10 @@ impl BrokerEvidence {
     /// Whether the Erlang VM is running without RabbitMQ, such as after `rabbitmqctl stop_app`.
     pub fn is_stopped(&self) -> bool {
         self.reading.as_ref().and_then(|reading| reading.vm.as_ref()?.stopped) == Some(true)
+    }
+
+    pub(crate) fn has_untested_ra(&self) -> bool {
+        self.reading.as_ref().and_then(|reading| reading.vm.as_ref()?.can_edit_raft) == Some(false)
     }
 
     pub fn has_upgrade_lock(&self) -> bool {

@@ -37,6 +37,24 @@ sizes() {
   for entry in msg_stores quorum stream; do
     if [ -n "$node" ] && [ -d "$dir/$entry" ]; then echo "$(du -sk "$dir/$entry" | cut -f1) $entry"; fi
   done
+
+  # This shows whether a broker that was given up kept running.
+  if [ "$vm" = no ] && [ -n "$node" ]; then
+    section last-write
+    find "$dir/msg_stores" "$dir/quorum" "$dir/stream" -type f -exec stat -c %Y {} + 2>/dev/null | sort -n | tail -n 1
+  fi
+}
+
+# Erlang reads the fence file if the chart's script or the pod tells it to, or through a `.erlang` that outlasts the container.
+fence() {
+  section fence
+  head -n 1 "$place/mqctl-fence" 2>/dev/null
+
+  [ "$vm" != no ] || return 0
+  case ${ERL_AFLAGS:-} in *mqctl-fence*) return 0 ;; esac
+  grep -qs mqctl-fence /mqctl/scripts/start-broker.sh && return 0
+  [ -w "${HOME:-}" ] && [ "$(stat -L -c %d "$HOME")" != "$(stat -c %d /)" ] && return 0
+  section forgets-fence
 }
 
 unwritable() {
@@ -91,7 +109,10 @@ files() {
     if [ -d "$member" ]; then echo yes && break; fi
   done
 
-  if [ "$is_doctor" != true ]; then sizes; fi
+  if [ "$is_doctor" != true ]; then
+    sizes
+    fence
+  fi
 
   section cookie
   # The variable overrides the file, which the CloudPirates chart can't rewrite after the first start.

@@ -20,7 +20,7 @@ pub(super) fn evaluate(evidence: &Evidence, keep: Option<Keep<'_>>) -> Evaluatio
     }
 
     let mut first: Vec<String> = survivors.iter().map(|node| node.pod.clone()).collect();
-    let lost: Vec<String> = lost.iter().map(|node| node.pod.clone()).collect();
+    let mut lost: Vec<String> = lost.iter().map(|node| node.pod.clone()).collect();
 
     if lost.is_empty() {
         return Err("every broker can start".to_owned());
@@ -58,6 +58,16 @@ pub(super) fn evaluate(evidence: &Evidence, keep: Option<Keep<'_>>) -> Evaluatio
         }
         Conclusion::Running(running) => first.sort_by_key(|pod| !running.contains(pod)),
         _ => {}
+    }
+
+    // Without a majority, Ra's public API can only continue with a single member.
+    let leaving = evidence.pods_where(|node| lost.contains(&node.pod) && !node.is_given_up());
+    if first.len() <= leaving.len() && evidence.nodes.iter().any(BrokerEvidence::has_untested_ra) {
+        if !matches!(evidence.conclusion, Conclusion::Mnesia(_)) {
+            first.sort_by_key(|pod| keep != Some(Keep(pod)));
+        }
+        lost.extend(first.split_off(1));
+        lost.sort();
     }
 
     let risk = format!(

@@ -329,7 +329,7 @@ fn with_running_brokers(strategy: Strategy, evidence: &Evidence, running: &[Stri
 
 /// Adds a caveat for unreadable volumes, since their data is gone if they were replaced.
 fn with_unread_volumes(evidence: &Evidence, risk: String) -> String {
-    let unread = evidence.pods_where(|node| node.is_unknown() && node.absence.is_none());
+    let unread = evidence.unread_volumes();
     if unread.is_empty() {
         risk
     } else {

@@ -31,7 +31,7 @@ impl NextStep {
         if let Some(best) = recommended(options) {
             return Self::Recover(best.clone());
         }
-        if can_read_more && evidence.unknown().any(|node| node.absence.is_none()) {
+        if can_read_more && !evidence.unread_volumes().is_empty() {
             return Self::ReadVolumes;
         }
 

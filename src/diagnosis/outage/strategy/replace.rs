@@ -13,7 +13,10 @@ pub(super) fn evaluate(evidence: &Evidence, request: Request<'_>) -> Evaluation 
     } else if evidence.is_waiting_for_replacements() {
         (given_up, "their old data is never used again".to_owned())
     } else {
-        return Err("the remaining brokers must be serving clients first".to_owned());
+        return Err(
+            "the remaining brokers must first be serving clients, with the old ones fenced off"
+                .to_owned(),
+        );
     };
 
     let discards = |pod: &str| lost.iter().any(|lost| lost == pod);

@@ -17,10 +17,11 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::operations::recovery::take_over::list;
 use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::rabbitmq::pod_of;
-use crate::rabbitmq::queues::{self, Queue, QueueOverview};
+use crate::rabbitmq::queues::{self, Queue, QueueName, QueueOverview};
 use crate::system::process::CommandOutput;
 use crate::text::numbers::format_number;
 use crate::text::plurals::{count, named};
@@ -167,6 +168,12 @@ pub(crate) struct CountCheck {
     pub(crate) after: Option<QueueOverview>,
     /// The user confirmed a plan that deletes data, so unreplicated queues may be missing.
     pub(crate) is_loss_confirmed: bool,
+    /// The queues that the survivors knew before they forgot the lost brokers.
+    pub(crate) taken_over: Vec<QueueName>,
+    /// Those that only the lost brokers had.
+    pub(crate) emptied: Vec<QueueName>,
+    /// The plan named the queues that would come back empty, but missed one.
+    pub(crate) has_unannounced_empty: bool,
     /// The queues that need a broker that couldn't start.
     down: Vec<String>,
     /// What the brokers discarded at startup, according to their logs.
@@ -181,6 +188,13 @@ impl CountCheck {
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return Vec::new() };
         before.queues.iter().filter(|queue| !after.queues.contains(queue)).collect()
     }
+
+    /// Returns the queues that the survivors should have taken over, but no longer have.
+    fn disappeared(&self) -> Vec<QueueName> {
+        let Some(after) = &self.after else { return Vec::new() };
+        let present: BTreeSet<&String> = after.queues.iter().collect();
+        self.taken_over.iter().filter(|queue| !present.contains(&queue.title())).cloned().collect()
+    }
 }
 
 /// The queues and messages before and after a recovery.
@@ -190,7 +204,10 @@ pub(crate) struct Recovered<'a> {
     before: Option<QueueTotals>,
     after: QueueTotals,
     /// The queues that no longer exist.
-    missing: Vec<&'a String>,
+    missing: BTreeSet<String>,
+    /// The queues that came back empty, because no surviving broker had a copy.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    emptied: &'a [QueueName],
     warnings: Vec<String>,
 }
 
@@ -210,10 +227,14 @@ impl TaskOutput for CountCheck {
             queues: overview.queues.len(),
             messages: overview.messages,
         };
+        let mut missing: BTreeSet<String> = self.missing().into_iter().cloned().collect();
+        missing.extend(self.disappeared().iter().map(QueueName::title));
+
         Some(Section::new(&Recovered {
             before: self.before.as_ref().map(totals),
             after: totals(self.after.as_ref()?),
-            missing: self.missing(),
+            missing,
+            emptied: &self.emptied,
             warnings: self.warnings(),
         }))
     }
@@ -222,6 +243,8 @@ impl TaskOutput for CountCheck {
         let was_replicated =
             |queue| self.before.iter().any(|before| before.replicated.contains(queue));
         self.missing().into_iter().any(|queue| !self.is_loss_confirmed || was_replicated(queue))
+            || self.has_unannounced_empty
+            || !self.disappeared().is_empty()
     }
 
     fn hint(&self, profile: &str) -> Option<Text> {
@@ -251,6 +274,16 @@ impl TaskOutput for CountCheck {
                 "{queues} will be down until all brokers are back or given up: {}",
                 quoted(&self.down)
             ));
+        }
+        if !self.emptied.is_empty() {
+            let queues = count(self.emptied.len(), "queue");
+            let surprise = if self.has_unannounced_empty { ", more than planned" } else { "" };
+            warnings.push(format!("{queues} came back empty{surprise}: {}", list(&self.emptied)));
+        }
+        let disappeared = self.disappeared();
+        if !disappeared.is_empty() {
+            let queues = count(disappeared.len(), "queue");
+            warnings.push(format!("{queues} disappeared unexpectedly: {}", list(&disappeared)));
         }
 
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return warnings };

@@ -43,7 +43,7 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            says: &["No stream lost messages"],
+            says: &["No stream is shorter"],
             lost_volumes: &[1, 2],
             leaves_whole: false, // the classic queues move to the survivor
             ..Fault::new("two volumes are lost, Khepri", ON_KHEPRI, two_are_lost, "KHEPRI-LEADER")
