@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::harness::amqp::Broker;
 use crate::harness::environment::OLD;
+use crate::harness::running::becomes;
 use crate::harness::world::World;
 
 /// The application has its own user so that it outlives a rotation. This also shows that users
@@ -220,6 +221,24 @@ impl Ledger {
 
         written.expect("the remaining brokers serve clients");
         self.book().exchanges.insert(number);
+    }
+
+    /// Has a broker that was given up confirm messages for the same queues. Nobody expects those
+    /// back, so they go into a book of their own.
+    pub(super) fn write_to_another_cluster(&self, address: &str) {
+        let book = Book { last_number: 1_000_000, ..Book::default() };
+        let other = Self { book: Arc::new(Mutex::new(book)), ..self.clone() };
+
+        let broker = Broker::at_address(address, PASSWORD).with_user(USER);
+        let has_confirmed = || {
+            let round = broker.try_channels(1, async |channels| {
+                channels[0].confirm_select(ConfirmSelectOptions::default()).await?;
+                let client = Client { channel: &channels[0], stream_channel: &channels[0] };
+                other.publish_round(&client, HASTE).await
+            });
+            round.is_ok_and(|confirmed| confirmed.contains_key(QUORUM))
+        };
+        assert!(becomes(REDELIVERY, has_confirmed), "the old brokers confirm nothing");
     }
 
     /// Publishes and consumes through every broker. Reports clients that weren't served and any

@@ -15,9 +15,11 @@ pub(crate) mod advice;
 mod applications;
 pub(crate) mod backup;
 mod drain;
+mod every_series;
 mod faults;
 pub(crate) mod ledger;
 mod lost_nodes;
+mod partitions;
 mod release;
 mod remedies;
 pub(crate) mod soak;
@@ -49,6 +51,8 @@ pub(crate) fn tests() -> Vec<Test> {
     let mut tests = applications::tests();
     tests.extend(start_order::tests());
     tests.extend(lost_nodes::tests());
+    tests.extend(partitions::tests());
+    tests.extend(every_series::tests());
     tests.extend(unmanaged::tests());
     tests.push(drain::test());
     for (_, rows) in by_setup {

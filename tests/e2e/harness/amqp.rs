@@ -42,7 +42,7 @@ impl Kind {
 /// A local port that's forwarded to one broker until this value is dropped.
 pub(crate) struct Broker {
     url: String,
-    _forward: Running,
+    _forward: Option<Running>,
 }
 
 impl Broker {
@@ -69,7 +69,15 @@ impl Broker {
             port_in(&forward.stdout()).is_some() || forward.status().is_some()
         });
         let port = port_in(&forward.stdout()).ok_or_else(|| forward.stderr())?;
-        Ok(Self { url: format!("amqp://user:{password}@127.0.0.1:{port}"), _forward: forward })
+        Ok(Self {
+            url: format!("amqp://user:{password}@127.0.0.1:{port}"),
+            _forward: Some(forward),
+        })
+    }
+
+    /// Connects straight to a pod's address, which only works on the test cluster.
+    pub(crate) fn at_address(address: &str, password: &str) -> Self {
+        Self { url: format!("amqp://user:{password}@{address}:5672"), _forward: None }
     }
 
     /// Uses the URL that `mqctl connect` prints with these arguments.
@@ -87,7 +95,7 @@ impl Broker {
             .as_str()
             .expect("a URL")
             .to_owned();
-        Self { url, _forward: forward }
+        Self { url, _forward: Some(forward) }
     }
 
     /// Logs in as a user other than the administrator.

@@ -31,9 +31,13 @@ pub(crate) fn signal_broker(world: &World, pod: &str, signal: &str) {
     ));
 }
 
+pub(crate) fn address_of(world: &World, pod: &str) -> String {
+    field(world, pod, "/status/podIP")
+}
+
 /// Drops the packets between this broker and the others. Clients and probes still reach it.
 pub(crate) fn cut_off(world: &World, pod: &str) {
-    let address = |pod| field(world, pod, "/status/podIP");
+    let address = |pod| address_of(world, pod);
     let others: Vec<String> =
         world.brokers().into_iter().filter(|other| *other != pod).map(address).collect();
     let (alone, others, table) = (address(pod), others.join(", "), &world.namespace.0);
@@ -60,9 +64,15 @@ pub(crate) struct SilentNode(String);
 impl SilentNode {
     /// Silences this pod's node, and kills its broker as a power failure would.
     pub(crate) fn of(world: &World, pod: &str) -> Self {
+        let node = Self::still_running(world, pod);
+        signal_broker(world, pod, "KILL");
+        node
+    }
+
+    /// Silences this pod's node, but leaves its broker running.
+    pub(crate) fn still_running(world: &World, pod: &str) -> Self {
         let node = Self(field(world, pod, "/spec/nodeName"));
         node.signal_kubelet("STOP");
-        signal_broker(world, pod, "KILL");
         node
     }
 
