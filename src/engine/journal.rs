@@ -316,7 +316,7 @@ fn end_operation(
     let Some(kind) = journal.operation_kind() else { return };
     let is_interrupted = matches!(kind_of(error), ErrorKind::Interrupted | ErrorKind::Unreachable);
     let has_stopped_midway = !kind.waits_for_brokers() && !report.done.is_empty();
-    let is_unfinished = request.record.is_some() || report.is_paused;
+    let is_unfinished = request.record.is_some() || report.is_paused || report.is_half_done;
     if !(is_interrupted || has_stopped_midway || is_unfinished || kind.records_itself()) {
         journal.operation = None;
     }

@@ -31,6 +31,8 @@ pub(crate) struct ExecutionReport {
     pub(crate) absent: AbsentBrokers,
     /// Whether the run has a rollout paused.
     pub(crate) is_paused: bool,
+    /// The failed step left something that only a rerun cleans up.
+    pub(crate) is_half_done: bool,
     pub(super) is_rolled_back: bool,
     /// How to go on despite the failure, if the user may want to.
     pub(crate) way_to_insist: Option<Text>,

@@ -176,6 +176,10 @@ pub enum Function {
     RegisterProjections,
     #[strum(serialize = "mqctl_cluster:write_to_khepri")]
     WriteToKhepri,
+    #[strum(serialize = "mqctl_khepri_migration:settle")]
+    SettleKhepriMigration,
+    #[strum(serialize = "mqctl_khepri_migration:load_mnesia")]
+    LoadMnesia,
 }
 
 #[derive(PartialEq, Eq, IntoStaticStr)]
@@ -261,6 +265,8 @@ impl Function {
             | Self::RepairQueues
             | Self::ForceLoad
             | Self::RegisterProjections
+            | Self::SettleKhepriMigration
+            | Self::LoadMnesia
             | Self::WriteToKhepri => Kind::RepeatableChange,
 
             Self::CloseConnections | Self::PurgeQueue | Self::MoveMessages => {

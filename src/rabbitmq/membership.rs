@@ -148,6 +148,16 @@ pub(crate) fn force_load() -> Call {
     Function::ForceLoad.without_input()
 }
 
+/// Like [`force_load`], for a broker that is waiting for Khepri after an interrupted migration.
+pub(crate) fn load_mnesia() -> Call {
+    Function::LoadMnesia.without_input()
+}
+
+/// Finishes or undoes an interrupted migration to Khepri. Fails until all brokers are running.
+pub(crate) fn settle_khepri_migration() -> Call {
+    Function::SettleKhepriMigration.without_input().within(LIMIT)
+}
+
 /// Registers the routing tables that this version of RabbitMQ needs with Khepri.
 pub(crate) fn register_projections() -> Call {
     Function::RegisterProjections.without_input()

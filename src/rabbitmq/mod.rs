@@ -146,6 +146,10 @@ pub struct BrokerStatus {
     pub running: Option<bool>,
     pub version: Option<String>,
     pub khepri: Option<bool>,
+    /// A move from Mnesia to Khepri has begun, and no broker is working on it.
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    pub has_interrupted_migration: Option<bool>,
     pub members: Option<Vec<String>>,
     /// The running members that share their metadata with this broker.
     pub up: Option<Vec<String>>,

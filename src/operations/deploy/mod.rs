@@ -2,6 +2,7 @@
 //! `prepare` turns a `ChangeRequest` into a `ReleaseChange`, and `planner` turns that into steps.
 
 pub(crate) mod change_preview;
+mod khepri_migration;
 pub(crate) mod network_policies;
 pub mod next_revision;
 mod notes;

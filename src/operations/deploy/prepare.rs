@@ -16,8 +16,8 @@ use super::revisions::Revisions;
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{distribution, recreate_statefulset, secret_values};
 use super::{
-    network_policies, preconditions, prerequisites, references, scaling, upgrade_path,
-    version_check,
+    khepri_migration, network_policies, preconditions, prerequisites, references, scaling,
+    upgrade_path, version_check,
 };
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
@@ -304,7 +304,9 @@ fn plan_request(
     }
     let preview = preview?;
     let ChangePreview { next, objects } = &preview;
-    if let Some(plan) = prerequisites::pending_revision(request, next)? {
+    if let Some(plan) = prerequisites::pending_revision(request, next)?
+        .or_else(|| khepri_migration::settle(request, next))
+    {
         return Ok(PlannedChange::Prerequisite(Box::new(plan)));
     }
 

@@ -12,7 +12,7 @@ use anyhow::Result;
 use super::next_revision::NextRevision;
 use super::release_change::ReleaseChange;
 use super::request::ChangeRequest;
-use super::rollout;
+use super::{khepri_migration, rollout};
 use crate::diagnosis::finding::Fix;
 use crate::diagnosis::forecast::frozen_image::{FrozenImage, end_of_line, is_past_the_end};
 use crate::engine::roll_call::CheckApplications;
@@ -349,14 +349,15 @@ fn enable_flags(change: &ReleaseChange<'_>, series: Series) -> Step {
     let enable = |flag| kubectl::enable_feature_flag(&change.release.target, flag, change.timeout);
 
     let detail = "all stable flags; can't be undone";
-    let mut step = Step::changes(Verb::ENABLE, format!("the {series} feature flags"), detail)
-        .run(enable("all"));
-    if series == LAST_WITH_MNESIA {
-        let effect =
-            "The metadata will move from Mnesia to Khepri, and can't be moved back".to_owned();
-        step = step.effects(vec![effect]).run(enable("khepri_db"));
+    let step = Step::changes(Verb::ENABLE, format!("the {series} feature flags"), detail);
+    if series != LAST_WITH_MNESIA {
+        return step.run(enable("all"));
     }
-    step
+    khepri_migration::migrate(
+        step,
+        &change.release.target,
+        vec![enable("all"), enable("khepri_db")],
+    )
 }
 
 fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {

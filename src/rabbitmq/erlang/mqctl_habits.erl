@@ -12,7 +12,7 @@ read() ->
     #{
       version => list_to_binary(rabbit_misc:version()),
       khepri => mqctl_versions:uses_khepri() =:= true,
-      flagsOff => lists:sort(maps:keys(rabbit_feature_flags:list(disabled, stable))),
+      flagsOff => mqctl_versions:disabled_flags(),
       plugins => mqctl_errors:or_null(
                    fun() -> rabbit_plugins:read_enabled(rabbit_plugins:enabled_plugins_file()) end),
       settings => mqctl_errors:or_null(fun() -> settings() end),

@@ -14,7 +14,8 @@ read(#{<<"details">> := Details} = Input) ->
     Requested = [ binary_to_atom(Detail, utf8) || Detail <- Details ],
     WhileRunning = [ Field
                      || IsRunning =:= true,
-                        Field <- [flagsOff, users, serving, wal, dataId, fenced | Requested] ],
+                        Field <- [flagsOff, hasInterruptedMigration, users, serving, wal, dataId,
+                                  fenced | Requested] ],
     {AboutQueues, Others} =
         lists:partition(fun(Field) -> Field =:= impaired orelse Field =:= queueReport end,
                         WhileRunning),
@@ -54,6 +55,8 @@ fact(version, _) ->
     list_to_binary(rabbit_misc:version());
 fact(khepri, _) ->
     mqctl_versions:uses_khepri();
+fact(hasInterruptedMigration, _) ->
+    mqctl_khepri_migration:is_interrupted();
 fact(members, _) ->
     lists:sort(mqctl_versions:members());
 fact(isPaused, _) ->
@@ -88,7 +91,7 @@ fact(diskFree, _) ->
 fact(uptime, _) ->
     element(1, erlang:statistics(wall_clock)) div 1000;
 fact(flagsOff, _) ->
-    lists:sort(maps:keys(rabbit_feature_flags:list(disabled, stable)));
+    mqctl_versions:disabled_flags();
 fact(authBackends, _) ->
     lists:sort(mqctl_credentials:backends());
 fact(cookie, _) ->

@@ -8,6 +8,7 @@
          members_known_to/1,
          running_members/0,
          uses_khepri/0,
+         disabled_flags/0,
          data_dir/0,
          forget/2,
          join/1]).
@@ -86,8 +87,16 @@ running_members() ->
 %% Returns `null` if this version predates Khepri, or the broker can't tell.
 -spec uses_khepri() -> boolean() | null.
 uses_khepri() ->
-    mqctl_errors:or_null(
-      fun() -> since({3, 13}, node(), fun rabbit_khepri:is_enabled/0, fun() -> null end) end).
+    Ask = fun() -> not mqctl_khepri_migration:is_stuck() andalso rabbit_khepri:is_enabled() end,
+    mqctl_errors:or_null(fun() -> since({3, 13}, node(), Ask, fun() -> null end) end).
+
+
+-spec disabled_flags() -> [atom()].
+disabled_flags() ->
+    case uses_khepri() =:= false andalso mqctl_khepri_migration:is_stuck() of
+        true -> [khepri_db];
+        false -> lists:sort(maps:keys(rabbit_feature_flags:list(disabled, stable)))
+    end.
 
 
 -spec data_dir() -> file:filename().

@@ -502,6 +502,11 @@ fn members(caller: &Caller<'_>) {
         caller.assert_fails(Function::WriteToKhepri, json!({}), "does not use Khepri");
         caller.assert_fails(Function::RegisterProjections, json!({}), "does not use Khepri");
     }
+    if caller.call(Function::ReadEvidence, json!({}))["khepri"].is_null() {
+        caller.assert_fails(Function::SettleKhepriMigration, json!({}), "lacks the internal");
+    } else {
+        caller.call_twice(Function::SettleKhepriMigration, json!({}));
+    }
     for function in [Function::BootSurvivors, Function::TakeOverQueues] {
         caller.call_twice(function, json!({"survivors": [node], "lost": ["rabbit@gone"]}));
     }
@@ -519,6 +524,7 @@ fn members(caller: &Caller<'_>) {
     assert_eq!(caller.client().empty("quorum").len(), 5);
 
     caller.call_twice(Function::ForceLoad, json!({}));
+    caller.call_twice(Function::LoadMnesia, json!({}));
 }
 
 /// A broker that's waiting for its peers is in this state too: the VM is running, but RabbitMQ

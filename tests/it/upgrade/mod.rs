@@ -4,6 +4,7 @@ mod compatibility;
 mod helm_records;
 mod hooks;
 mod imported_release;
+mod khepri_migration;
 mod leave_bitnami;
 mod old_mounts;
 mod pacing;

@@ -190,7 +190,7 @@ pub(super) fn flags_and_tags(run: &Transcript) -> String {
     let mut words = Vec::new();
     for call in run.plan_changes() {
         match call.verb() {
-            "exec" => words.push(call.args.last().unwrap().as_str()),
+            "exec" => words.extend(call.args.last().unwrap().rsplit(':').next()),
             "upgrade" => words
                 .push(call.stdin.split_once(r#""tag":""#).unwrap().1.split('"').next().unwrap()),
             _ => {}
@@ -202,9 +202,13 @@ pub(super) fn flags_and_tags(run: &Transcript) -> String {
 #[test]
 fn enables_flags_before_each_version() {
     for (from, to, expected) in [
-        ("4.2.1", "4.3.8", "all khepri_db 4.3.8 all"),
-        ("4.0.5", "4.3.8-alpine", "all 4.2.9-alpine all khepri_db 4.3.8-alpine all"),
-        ("3.10.8", "4.3.8", "all 3.11.28 all 3.12.14 all 3.13.7 all 4.2.9 all khepri_db 4.3.8 all"),
+        ("4.2.1", "4.3.8", "settle all khepri_db 4.3.8 all"),
+        ("4.0.5", "4.3.8-alpine", "all 4.2.9-alpine settle all khepri_db 4.3.8-alpine all"),
+        (
+            "3.10.8",
+            "4.3.8",
+            "all 3.11.28 all 3.12.14 all 3.13.7 all 4.2.9 settle all khepri_db 4.3.8 all",
+        ),
     ] {
         assert_eq!(flags_and_tags(&on_mnesia(from, to).run(&WITH_FLAGS).assert_exit(0)), expected);
     }
@@ -214,7 +218,10 @@ fn enables_flags_before_each_version() {
 fn stays_on_4_2_if_khepri_cannot_be_enabled() {
     let world = on_mnesia("4.0.5", "4.3.8");
     world.respond("kubectl * enable_feature_flag khepri_db*", 70, "", "Error: migration failed");
-    assert_eq!(flags_and_tags(&world.run(&WITH_FLAGS).assert_exit(1)), "all 4.2.9 all khepri_db");
+    assert_eq!(
+        flags_and_tags(&world.run(&WITH_FLAGS).assert_exit(1)),
+        "all 4.2.9 settle all khepri_db"
+    );
 }
 
 #[test]
@@ -229,7 +236,7 @@ fn needs_intermediate_tags_for_other_images() {
     }
     assert_eq!(
         flags_and_tags(&via("4.2.1-ours").assert_exit(0)),
-        "all 4.2.1-ours all khepri_db 4.3.8-ours all"
+        "all 4.2.1-ours settle all khepri_db 4.3.8-ours all"
     );
 }
 

@@ -5,8 +5,9 @@ use super::{distribution, reconfigure};
 use crate::engine::{Step, Verb};
 use crate::kube::kubectl;
 use crate::operations::definitions::backup::{backup_step, precautionary_step};
-use crate::operations::deploy::object_changes;
 use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::deploy::{khepri_migration, object_changes};
+use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::text::plurals;
 
 pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step> {
@@ -55,8 +56,17 @@ pub(crate) fn enable_feature_flags(change: &ReleaseChange<'_>, is_changed: bool)
         return None;
     }
 
+    let target = &change.release.target;
+    let enable = kubectl::enable_feature_flag(target, "all", change.timeout);
     let step =
-        Step::changes(Verb::ENABLE, "all stable feature flags", "prevents a later downgrade")
-            .run(kubectl::enable_feature_flag(&change.release.target, "all", change.timeout));
-    Some(step)
+        Step::changes(Verb::ENABLE, "all stable feature flags", "prevents a later downgrade");
+
+    // In that series, `khepri_db` is one of the stable flags.
+    let migrates = Series::parse(&change.final_profile().image.tag) == Some(LAST_WITH_MNESIA)
+        && change.next.uses_khepri(change.state) != Some(true);
+    Some(if migrates {
+        khepri_migration::migrate(step, target, vec![enable])
+    } else {
+        step.run(enable)
+    })
 }
