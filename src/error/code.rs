@@ -62,6 +62,7 @@ error_codes! {
     BootMnesia = "BOOT-MNESIA",
     StaleStart = "STALE-START",
     KhepriLeader = "KHEPRI-LEADER",
+    KhepriMigration = "KHEPRI-MIGRATION",
     Cookie = "COOKIE",
     CredPvc = "CRED-PVC",
     Split = "SPLIT",

@@ -155,6 +155,7 @@ pub(crate) enum Name {
     OtherDatabase,
     ProbeRefused,
     UnresolvedHost,
+    ReadOnlyTables,
     UpgradeLock,
     VolumeFull,
     WrongPassword,

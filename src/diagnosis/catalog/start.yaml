@@ -41,6 +41,18 @@
   source: the built-in chart's start gate
   example: 'start-gate: refusing to start empty, because the volume has another database in /var/lib/rabbitmq/rabbit@q-0'
 
+- cause: Mnesia can't load tables that an interrupted move to Khepri left read-only
+  code: KHEPRI-MIGRATION
+  origin: start
+  name: read-only-tables
+  patterns:
+    - 'Cannot merge definitions of table rabbit_.*,read_only,'
+    - '\{badrecord,unknown\},\s*\[\{mnesia_lib,cs_to_storage_type,'
+  run: mqctl doctor {name}
+  risk: only a backup or a rebuild brings this broker back
+  source: seen with RabbitMQ 4.2.5
+  example: '{{badrecord,unknown},[{mnesia_lib,cs_to_storage_type,2,[]}]}'
+
 - cause: a broker has run out of disk space
   possible_causes:
     - its data volume is full or out of inodes

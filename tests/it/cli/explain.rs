@@ -54,6 +54,7 @@ fn lists_all_codes() {
     BOOT-MNESIA          brokers are waiting for each other or for a missing peer
     STALE-START          brokers that start together could load stale metadata
     KHEPRI-LEADER        too few members are running to elect a leader
+    KHEPRI-MIGRATION     the move from Mnesia to Khepri was interrupted
     COOKIE               a broker has the wrong Erlang cookie or can't read it
     CRED-PVC             the brokers reject the profile's password
     SPLIT                one Service routes to several separate clusters
@@ -352,6 +353,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         ErrorCode::BootMnesia
         | ErrorCode::StaleStart
         | ErrorCode::KhepriLeader
+        | ErrorCode::KhepriMigration
         | ErrorCode::BlankVolume
         | ErrorCode::Cookie
         | ErrorCode::CredPvc

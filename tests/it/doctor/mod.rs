@@ -13,6 +13,7 @@ mod force_boot_leftovers;
 mod forged_logs;
 mod guesses;
 mod healthy;
+mod khepri_migration;
 mod known_messages;
 mod lasting_fixes;
 mod latent_problems;

@@ -112,6 +112,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Start, Broker(rejected::upgrade_lock)),
     (Layer::Start, Broker(deprecated::denied_at_start)),
     (Layer::Start, Broker(rejected::feature_flag)),
+    (Layer::Start, Release(rejected::interrupted_migration)),
     (Layer::Boot, Verdict(&[ErrorCode::AppStopped])),
     (Layer::Boot, Broker(disk::full)),
     (Layer::Boot, Broker(disk::unwritable)),

@@ -10,6 +10,7 @@ use crate::diagnosis::catalog::Name;
 use crate::diagnosis::doctor::fixes;
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, boot_failure};
 use crate::diagnosis::finding::{Finding, Fix};
+use crate::diagnosis::outage::strategy::next_step::last_resort;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::versions::Series;
 use crate::text::mqctl;
@@ -50,6 +51,35 @@ pub(super) fn feature_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
     Some(finding.caution(
         "only go back if the broker never booted with the new version, and keep the volumes",
     ))
+}
+
+/// Symptom: a broker can't rejoin, or the cluster looks healthy but is still on Mnesia.
+/// Cause: a broker stopped while RabbitMQ was moving the metadata to Khepri.
+/// Source: rabbitmq-server, `rabbit_ff_controller`; seen with 4.2.5.
+pub(super) fn interrupted_migration(snapshot: &Snapshot) -> Option<Finding> {
+    let name = &snapshot.profile.name;
+    let title = "the move from Mnesia to Khepri was interrupted";
+    let finding = Finding::error(ErrorCode::KhepriMigration, title)
+        .subjects(snapshot.brokers.iter().map(BrokerSnapshot::name))
+        .evidence("enabling `khepri_db` by hand now can delete all queues and users");
+
+    // Mnesia only makes a table writable again once all brokers have loaded it.
+    let cannot_load = |it| boot_failure::stopped_broker_event(it, Name::ReadOnlyTables).is_some();
+    if snapshot.brokers.iter().any(cannot_load) {
+        let (command, loss) = last_resort(name, &snapshot.cluster);
+        let drain = Fix::manual("let consumers drain the brokers that are still running");
+        let finding = finding.evidence("it left tables read-only, and mqctl can't repair that");
+        return Some(finding.fix(drain.then(Fix::operation(command))).risk(loss));
+    }
+
+    let mut answers = snapshot.running().filter_map(|broker| broker.probe.answer.as_ref());
+    answers.find(|status| status.has_interrupted_migration == Some(true))?;
+
+    let resume = match snapshot.cluster.unfinished(&snapshot.profile) {
+        Some(operation) if operation.kind.deploys() => operation.finish,
+        _ => mqctl!["upgrade", name, "--enable-feature-flags"],
+    };
+    Some(finding.fix(Fix::operation(resume).note("repairs it first")))
 }
 
 fn missing_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
