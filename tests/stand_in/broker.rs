@@ -122,7 +122,6 @@ fn call_function(
         }
         "mqctl_survivors:queues" => cluster.json("located-queues").unwrap_or_else(|| json!([])),
         "mqctl_fence:answering" => cluster.json("answering").unwrap_or_else(|| json!([])),
-        "mqctl_cluster:force_load" => {
         "mqctl_khepri_migration:settle" => {
             for file in cluster.files("answer.") {
                 cluster

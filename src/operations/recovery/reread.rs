@@ -36,6 +36,8 @@ impl Recovery<'_> {
         // Two of the methods have to work even if the log never shows that a broker is waiting.
         let is_readable = if self.uses_force_boot() {
             Condition::Started(first.clone())
+        } else if self.needs_khepri_votes() {
+            Condition::LoadingMetadata(first.clone())
         } else {
             Condition::WaitingForPeers(first.clone())
         };

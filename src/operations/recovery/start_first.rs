@@ -4,6 +4,7 @@
 use serde_json::{Value, json};
 
 use super::Recovery;
+use crate::diagnosis::outage::evidence::BrokerEvidence;
 use crate::diagnosis::outage::strategy::Strategy;
 use crate::engine::{Condition, Danger, Impact, Step, Verb};
 use crate::error::Failure;
@@ -60,6 +61,9 @@ impl Recovery<'_> {
                 self.release_waiting_broker(Impact::Modifying)
             }
         };
+        if self.needs_khepri_votes() {
+            return Ok(vec![self.load_before_peers(start.impact)]);
+        }
         Ok(vec![start, self.first_ready()])
     }
 
@@ -83,6 +87,23 @@ impl Recovery<'_> {
         let step = Step::new(impact, Verb::UNBLOCK, pod, detail)
             .wait(Condition::WaitingForPeers(self.details.first.clone()));
         self.pass_gate(step, &[pod.to_owned()]).run(membership::force_load().op(self.target, pod))
+    }
+
+    /// Whether the first broker can't serve clients until the others have started.
+    pub(super) fn needs_khepri_votes(&self) -> bool {
+        matches!(self.input.strategy, Strategy::NewestFirst | Strategy::ForceBoot)
+            && self.input.force_boot_method == ForceBootMethod::Live
+            && self.evidence.nodes.iter().any(BrokerEvidence::waits_for_unused_khepri)
+    }
+
+    fn load_before_peers(&self, impact: Impact) -> Step {
+        let pod = self.first_pod();
+        let detail =
+            "loads its own metadata; after an interrupted move to Khepri, it can't boot alone";
+        Step::new(impact, Verb::UNBLOCK, pod, detail)
+            .wait(Condition::LoadingMetadata(self.details.first.clone()))
+            .repeat(recovery::pass_start_gate(self.target, pod))
+            .repeat(membership::load_mnesia().op(self.target, pod))
     }
 
     /// Writes the `force_load` file and restarts the container. If the container keeps crashing,

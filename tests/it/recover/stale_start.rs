@@ -42,6 +42,20 @@ fn opens_the_gate_for_one_broker_once_the_stale_one_is_held() {
     assert_eq!(story.matches(steps[1]).count(), 1, "{story}");
 }
 
+/// After an interrupted move to Khepri, no broker boots without a majority, even on Mnesia.
+#[test]
+fn releases_the_others_once_the_newest_broker_has_loaded_its_tables() {
+    let world = at_the_gate();
+    let log = with_pod_prefix("prodmq-0", "starting Ra system: coordination in directory: /data");
+    world.write("cluster/log.prodmq-0", &log);
+
+    let run = world.run(&RECOVER_AUTO).assert_exit(0);
+    let story = recovery_summary(&run);
+    let steps = ["'--wait=false' pod/prodmq-0", "echo open >/tmp/gate", "load_mnesia"];
+    assert!(steps.map(|step| story.find(step).expect(&story)).is_sorted(), "{story}");
+    assert!(!run.stderr.contains("Clients can connect to"), "{run}");
+}
+
 #[test]
 fn trusts_the_gate_if_the_files_show_a_tie() {
     let world = at_the_gate();

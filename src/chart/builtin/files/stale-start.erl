@@ -125,10 +125,27 @@ state_of(Peer) ->
             IsPaused = is_pid(call(Peer, erlang, whereis, [rabbit_outside_app_process])),
             case IsPaused andalso call(Peer, application, get_env, [mnesia, dir]) of
                 {ok, Dir} -> {paused, stopped(read_events(copy_logs(Peer, Dir)))};
-                _ -> booting
+                _ -> state_while_booting(Peer)
             end;
         _ ->
             unreachable
+    end.
+
+
+%% After an interrupted move to Khepri, a peer needs our vote before RabbitMQ even starts Mnesia. It
+%% has passed its own gate, so start Mnesia for it, and see whether it loads its tables.
+state_while_booting(Peer) ->
+    IsClustered = case call(Peer, rabbit_khepri, locally_known_members, []) of
+                      [_, _ | _] -> call(Peer, rabbit_khepri, get_feature_state, []) =:= disabled;
+                      _ -> false
+                  end,
+    Tables = IsClustered andalso call(Peer, mnesia, start, []) =:= ok andalso
+        call(Peer, mnesia, system_info, [tables]),
+
+    HasSchema = is_list(Tables) andalso lists:member(rabbit_vhost, Tables),
+    case HasSchema andalso call(Peer, mnesia, wait_for_tables, [Tables, 0]) of
+        ok -> {serving, [Peer], call(Peer, mnesia_recover, get_mnesia_downs, [])};
+        _ -> booting
     end.
 
 

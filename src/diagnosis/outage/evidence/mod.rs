@@ -281,6 +281,11 @@ impl BrokerEvidence {
         self.phase == Some(BootPhase::AtGate)
     }
 
+    /// A Mnesia broker only lingers in this phase after an interrupted move to Khepri.
+    pub fn waits_for_unused_khepri(&self) -> bool {
+        self.phase == Some(BootPhase::MetadataStore) && self.store() == Some(MetadataStore::Mnesia)
+    }
+
     fn saw_stop(&self, peer: &Self) -> bool {
         self.reading.as_ref().is_some_and(|reading| reading.saw_stop(&peer.pod))
     }

@@ -76,6 +76,12 @@ impl FullShutdown<'_> {
             ));
         }
 
+        // The newest broker would lose its head start, and the lowest name could win.
+        let needs_votes = self.evidence.nodes.iter().any(BrokerEvidence::waits_for_unused_khepri);
+        if needs_votes && !self.order.newest.contains(&self.order.lowest) {
+            return Err("after an interrupted move to Khepri, no broker boots alone".to_owned());
+        }
+
         // Unless one of them knows that it stopped last, Mnesia waits for every member.
         let absent = self.evidence.unstartable();
         let needs_all = !self.order.newest_boots_alone;
