@@ -4,6 +4,7 @@ mod bad_edits;
 mod drift;
 mod guards;
 mod harmful_edits;
+mod khepri_migration;
 mod pacing;
 mod references;
 mod repairs;
@@ -15,6 +16,7 @@ use crate::harness::runner::Test;
 pub(crate) fn tests() -> Vec<Test> {
     [
         versions::tests(),
+        khepri_migration::tests(),
         repairs::tests(),
         drift::tests(),
         references::tests(),
