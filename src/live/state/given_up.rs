@@ -7,6 +7,7 @@ use crate::context::operation::OperationKind;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::pod::PodSpec;
+use crate::live::journal::SavedStatefulSet;
 use crate::profile::Profile;
 use crate::text::mqctl;
 
@@ -31,8 +32,13 @@ impl ClusterState {
 
     /// No recovery gives up on every broker, so only the pods themselves can confirm such a record.
     pub(super) fn correct_given_up(&mut self, names: &ResourceNames) {
-        // The profile may have fewer brokers than the cluster.
-        let size = self.manifest().and_then(|set| set["spec"]["replicas"].as_u64()).unwrap_or(0);
+        // The profile may have fewer brokers than the cluster, and so may a StatefulSet that was
+        // scaled by hand.
+        let live = self.stateful_set.as_ref().map(|set| &set.manifest);
+        let saved = self.journal.stateful_set().map(SavedStatefulSet::manifest);
+        let sizes =
+            live.into_iter().chain(saved).filter_map(|set| set["spec"]["replicas"].as_u64());
+        let size = sizes.max().unwrap_or(0);
         let covers_all = |pods: &[String]| {
             size > 0 && (0..size).all(|it| pods.contains(&format!("{}-{it}", names.stateful_set)))
         };

@@ -160,10 +160,10 @@ impl Task for TakeOver {
 
         let check = run.report.output::<CountCheck>();
         check.taken_over = queues.into_iter().map(|it| it.queue).collect();
-        check.has_unannounced_empty = self
-            .announced
-            .as_ref()
-            .is_some_and(|announced| !emptied.iter().all(|queue| announced.contains(queue)));
+        if let Some(announced) = &self.announced {
+            check.unannounced =
+                emptied.iter().filter(|it| !announced.contains(it)).cloned().collect();
+        }
         check.emptied = emptied;
         Ok(())
     }

@@ -25,6 +25,9 @@ fn way_forward(world: &mut World) {
     let force_boot = ["force-boot", NAME, "--broker", "mq-1", "--confirm", NAME];
     for remedy in [AUTO, force_boot] {
         deadlock(world, &[&["mq-0"], &["mq-1"]]);
+        let plan = world.mqctl(&["recover", NAME, "--strategy", "auto", "--dry-run"]).expect(0);
+        assert!(plan.stdout.contains("start all brokers together"), "{}", plan.summary());
+
         world.mqctl(&remedy).expect(0);
         world.assert_healthy();
     }

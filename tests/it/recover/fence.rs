@@ -218,9 +218,9 @@ fn names_each_queue_that_was_emptied_or_disappeared() {
     ];
     world.object("located-queues", &json!(queues));
 
-    let run = world.run(&FORCE_BOOT).assert_exit(3);
-    assert!(run.stderr.contains("1 queue came back empty, more than planned: `q2`"), "{run}");
-    assert!(run.stderr.contains("1 queue disappeared unexpectedly: `gone`"), "{run}");
+    let run = world.run(&FORCE_BOOT).assert_exit(1);
+    assert!(run.stderr.contains("1 queue came back empty: `q2`"), "{run}");
+    assert!(run.stderr.contains("plan said: `gone` disappeared; `q2` came back empty"), "{run}");
 }
 
 #[test]

@@ -121,7 +121,7 @@ impl Task for WaitForQueueLeaders {
         counts.is_log_unread =
             !logs.success() || kubectl::log_errors(&logs.stdout).next().is_some();
         counts.after = Some(overview);
-        Ok(())
+        Ok(counts.require_no_unplanned_loss()?)
     }
 }
 
@@ -172,8 +172,8 @@ pub(crate) struct CountCheck {
     pub(crate) taken_over: Vec<QueueName>,
     /// Those that only the lost brokers had.
     pub(crate) emptied: Vec<QueueName>,
-    /// The plan named the queues that would come back empty, but missed one.
-    pub(crate) has_unannounced_empty: bool,
+    /// Those among them that the plan's list left out.
+    pub(crate) unannounced: Vec<QueueName>,
     /// The queues that need a broker that couldn't start.
     down: Vec<String>,
     /// What the brokers discarded at startup, according to their logs.
@@ -194,6 +194,23 @@ impl CountCheck {
         let Some(after) = &self.after else { return Vec::new() };
         let present: BTreeSet<&String> = after.queues.iter().collect();
         self.taken_over.iter().filter(|queue| !present.contains(&queue.title())).cloned().collect()
+    }
+
+    /// A recovery that leaves brokers out exits with 3 anyway, so a warning would go unnoticed.
+    fn require_no_unplanned_loss(&self) -> Result<(), Failure> {
+        let losses = [(&self.disappeared(), "disappeared"), (&self.unannounced, "came back empty")];
+        let losses: Vec<String> = losses
+            .iter()
+            .filter(|(queues, _)| !queues.is_empty())
+            .map(|(queues, fate)| format!("{} {fate}", list(queues)))
+            .collect();
+        if losses.is_empty() {
+            return Ok(());
+        }
+
+        let message = format!("more was lost than the plan said: {}", losses.join("; "));
+        Err(Failure::new(ErrorKind::Failed, message)
+            .hint("clients are being served; keep any old volumes if you need those messages"))
     }
 }
 
@@ -243,8 +260,6 @@ impl TaskOutput for CountCheck {
         let was_replicated =
             |queue| self.before.iter().any(|before| before.replicated.contains(queue));
         self.missing().into_iter().any(|queue| !self.is_loss_confirmed || was_replicated(queue))
-            || self.has_unannounced_empty
-            || !self.disappeared().is_empty()
     }
 
     fn hint(&self, profile: &str) -> Option<Text> {
@@ -277,13 +292,7 @@ impl TaskOutput for CountCheck {
         }
         if !self.emptied.is_empty() {
             let queues = count(self.emptied.len(), "queue");
-            let surprise = if self.has_unannounced_empty { ", more than planned" } else { "" };
-            warnings.push(format!("{queues} came back empty{surprise}: {}", list(&self.emptied)));
-        }
-        let disappeared = self.disappeared();
-        if !disappeared.is_empty() {
-            let queues = count(disappeared.len(), "queue");
-            warnings.push(format!("{queues} disappeared unexpectedly: {}", list(&disappeared)));
+            warnings.push(format!("{queues} came back empty: {}", list(&self.emptied)));
         }
 
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return warnings };
