@@ -34,7 +34,7 @@ pub(super) fn ask(
 
     let cut_off = outage.cut_off_brokers(&selected);
     let nodes = nodes_of(cut_off.iter().filter(|broker| !broker.is_gone))
-        .filter(|_| option.strategy == Strategy::GiveUp);
+        .filter(|_| option.strategy == Strategy::GiveUp && outage.evidence().has_lost_node());
 
     let without = format!("continue without {}", missing.join(" and "));
     let (question, answers) = if let Some(nodes) = &nodes {

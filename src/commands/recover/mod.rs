@@ -73,10 +73,10 @@ pub struct RecoverArgs {
     /// Do not create pods, such as the helpers that read the volumes of stopped brokers
     #[arg(long)]
     pub no_helper_pods: bool,
-    /// State that the machines of the lost brokers are powered off or destroyed
+    /// State that the lost brokers' machines are off, or have been restarted since
     ///
-    /// Replacing a broker on an unreachable node needs this, unless the node is back or marked out
-    /// of service. An old broker that is only cut off could destroy newer messages.
+    /// Replacing a broker on an unreachable node needs this, unless mqctl sees that the node is back
+    /// or out of service. An old broker that is only cut off could destroy newer messages.
     #[arg(long, conflicts_with = "evidence_only")]
     pub powered_off: bool,
     /// Start damaged queues empty if they have no other copy

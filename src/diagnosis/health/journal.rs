@@ -5,7 +5,7 @@ use crate::context::operation::OperationKind;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::live::state::Unfinished;
-use crate::rabbitmq::pod_of;
+use crate::rabbitmq::{BrokerStatus, pod_of};
 use crate::text::mqctl;
 
 /// Symptom: mqctl refuses every change.
@@ -26,6 +26,17 @@ pub(super) fn unusable(health: &Health<'_>) -> Option<Finding> {
 pub(super) fn any_unfinished(health: &Health<'_>) -> Vec<Finding> {
     if !health.state.journal.given_up.is_empty() || health.state.is_hold_record_damaged {
         return vec![given_up(health)];
+    }
+
+    // The fence outlives the record.
+    let is_fenced =
+        |(_, answer): &(&str, &BrokerStatus)| answer.fenced.iter().flatten().count() > 0;
+    if let Some((pod, _)) = health.running().find(is_fenced) {
+        let title = format!("{pod} has given up on other brokers, but the record of that is gone");
+        let recover = Fix::operation(mqctl!["recover", health.expected.profile]);
+        return vec![
+            Finding::error(ErrorCode::GivenUp, title).fix(recover.note("holds them back again")),
+        ];
     }
 
     let unfinished = health.state.unfinished_of(&health.expected.profile, &health.target.release);

@@ -13,7 +13,6 @@ use anyhow::Result;
 
 use super::Recovery;
 use crate::context::Context;
-use crate::diagnosis::outage::evidence::absence::Absence;
 use crate::diagnosis::outage::strategy::Strategy;
 use crate::engine::{Guard, Step, Verb};
 use crate::error::code::ErrorCode;
@@ -23,7 +22,7 @@ use crate::kube::objects::node::Node;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
 use crate::live::journal::recovery::CutOffBroker;
-use crate::live::state::{BrokerPod, VolumeNode};
+use crate::live::state::{BrokerPod, PodState, VolumeNode};
 use crate::rabbitmq::membership;
 use crate::system::dns_names::is_dns_name;
 use crate::system::timestamp::Timestamp;
@@ -31,9 +30,6 @@ use crate::system::units::format_duration;
 use crate::text::{Command, Text, mqctl};
 use crate::ui::output;
 use crate::ui::prompt::{self, Interactivity};
-
-/// The scheduler's choice of node for a new volume. A local volume never leaves that node.
-const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 
 impl Recovery<'_> {
     /// Only writes the file, because a survivor's Erlang VM may not be up yet. Every call that
@@ -101,31 +97,20 @@ impl Recovery<'_> {
     }
 
     fn last_seen(&self, name: &str) -> Option<CutOffBroker> {
-        let pod = self.state.pods.iter().find(|pod| pod.name == name);
-        let mut broker =
-            CutOffBroker { pod: name.to_owned(), node: None, address: None, is_gone: false };
+        self.absence_of(name)?;
+        let pod = &self.input.readings.iter().find(|it| it.pod.name == name)?.pod;
 
-        if let Some(pod) = pod.filter(|_| self.is_beyond_reach(name)) {
-            broker.node.clone_from(&pod.node);
-            broker.address = address_of(pod);
-            return Some(broker);
-        }
+        let (node, address) = match (&pod.state, &pod.volume_node) {
+            (PodState::NodeLost, _) => (pod.node.clone(), address_of(pod)),
+            // A quota or a policy has nothing to do with a node.
+            (PodState::Rejected(_), _) if self.state.journal.given_up.is_empty() => return None,
 
-        // The pod that ran it may have been deleted by force, which stops nothing. If the broker
-        // was given up before, the record of that is lost.
-        let volume_node = pod.map(|pod| &pod.volume_node);
-        let may_run = self.absence_of(name).is_some_and(|absence| {
-            absence != Absence::Blocked || volume_node == Some(&VolumeNode::Several)
-        });
-
-        let claim = &self.names.claims[self.ordinal(name)?];
-        let claim = self.state.claims.iter().find(|it| it.metadata.name == *claim);
-        broker.node = match volume_node {
-            Some(VolumeNode::Lost(node)) => Some(node.clone()),
-            _ => claim.and_then(|it| it.metadata.annotation(SELECTED_NODE)).map(str::to_owned),
+            // The pod that ran the broker may have been deleted by force, which stops nothing. Its
+            // successor can be anywhere, so only a local volume shows where that was.
+            (_, VolumeNode::Lost(node)) => (Some(node.clone()).filter(|it| is_dns_name(it)), None),
+            _ => (None, None),
         };
-        broker.node.take_if(|node| !is_dns_name(node));
-        may_run.then_some(broker)
+        Some(CutOffBroker { pod: name.to_owned(), node, address, is_gone: false })
     }
 
     /// Makes the step refuse to run while a broker that it replaces may still be running. The old
@@ -190,9 +175,9 @@ impl Guard for OldBrokersGone {
     fn check(&self, context: &Context) -> Result<Vec<Text>> {
         self.require_silence(context)?;
 
-        let unknown =
-            self.brokers.iter().filter(|it| !it.is_gone && !self.has_stopped(context, it));
-        let Some(nodes) = nodes_of(unknown) else { return Ok(Vec::new()) };
+        let mut unknown = self.brokers.clone();
+        unknown.retain(|broker| !broker.is_gone && !self.has_stopped(context, broker));
+        let Some(nodes) = nodes_of(&unknown) else { return Ok(Vec::new()) };
 
         let doubt = format!(
             "mqctl can't tell whether an old broker is still running on {nodes}; if one is, it \
@@ -208,11 +193,15 @@ impl Guard for OldBrokersGone {
                 return Ok(Vec::new());
             }
         }
-        let wait = format_duration(Duration::from_secs(self.grace_period));
+
+        let mut failure = refusal(doubt);
+        if unknown.iter().all(|broker| broker.node.is_some()) {
+            let wait = format_duration(Duration::from_secs(self.grace_period));
+            failure = failure.hint(format!("wait until the nodes have been back for {wait}"));
+        }
         let state_it = self.replace.clone().args(["--powered-off"]);
-        Err(refusal(doubt)
-            .hint(format!("wait until the nodes have been back for {wait}, then try again"))
-            .hint(state_it.comment("once the machines are powered off or destroyed"))
+        Err(failure
+            .hint(state_it.comment("once the machines are off, or have been restarted"))
             .into())
     }
 }

@@ -263,7 +263,8 @@ impl Recovery<'_> {
 
     fn into_give_up_plan(self, steps: Vec<Step>) -> Plan {
         let mut warnings = Vec::from_iter(self.fence_warning());
-        if self.cut_off_brokers().iter().any(|broker| !broker.is_gone) {
+        let may_run = self.cut_off_brokers().iter().any(|broker| !broker.is_gone);
+        if may_run && self.evidence.has_lost_node() {
             let warning = format!("power off the unreachable nodes if you can: {IF_ONLY_CUT_OFF}");
             warnings.push(warning.into());
         }

@@ -155,18 +155,23 @@ impl Outage {
 
         let mut fenced = Vec::new();
         let mut is_whole_again = false;
+        let mut lists_survivor = false;
         for node in &self.readings.nodes {
             let Ok(reading) = &node.reading else { continue };
             let members = evidence.node(&node.pod.name).map_or(&[][..], |it| it.listed_members());
 
             fenced.extend(reading.fenced.iter().filter(|pod| !members.contains(pod)));
+            lists_survivor |=
+                node.runs() && !reading.fenced.is_empty() && given_up.contains(&node.pod.name);
             is_whole_again |= node.runs() && given_up.iter().all(|pod| members.contains(pod));
         }
 
-        // The fence outlives both ConfigMaps. If each side has fenced off the other, the user went
+        // The fence outranks both ConfigMaps. If each side has fenced off the other, the user went
         // back to the old brokers, and only the record could tell.
         let fenced = evidence.pods_where(|node| fenced.contains(&&node.pod));
-        if given_up.is_empty() && (1..evidence.nodes.len()).contains(&fenced.len()) {
+        if (given_up.is_empty() || lists_survivor)
+            && (1..evidence.nodes.len()).contains(&fenced.len())
+        {
             return self.change_given_up(fenced);
         }
 

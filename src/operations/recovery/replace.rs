@@ -173,7 +173,7 @@ impl Recovery<'_> {
         };
 
         if self.gets_new_claim(pod) {
-            return format!("{finding}; its data goes with its PVC");
+            return format!("{finding}; its PVC is deleted");
         }
         format!("{finding}; its data is kept in {}/mqctl-copy-of-{pod}.*", self.names.data_dir)
     }

@@ -7,6 +7,7 @@ use super::Recovery;
 use super::queues::check::CountCheck;
 use crate::chart::ResourceNames;
 use crate::diagnosis::outage::evidence::BrokerEvidence;
+use crate::diagnosis::outage::evidence::broker_reading::RaftSupport;
 use crate::diagnosis::outage::strategy::Strategy;
 use crate::engine::execution::Execution;
 use crate::engine::{Danger, Loss, Step, Task, Verb, wait};
@@ -83,8 +84,9 @@ impl Recovery<'_> {
                 .effects([format!("First fences off {lost}, so that the old data can't come back")])
                 .done(format!("Fenced off {lost}, and force-booted {survivors}"));
         }
-        let is_dropped =
-            |it: &BrokerEvidence| it.has_untested_ra() && self.details.lost.contains(&it.pod);
+        let is_dropped = |it: &BrokerEvidence| {
+            it.raft_support() != RaftSupport::Tested && self.details.lost.contains(&it.pod)
+        };
         for pod in self.evidence.pods_where(is_dropped) {
             let cost = format!(
                 "{pod} is given up too, because only one broker can stay on a version of Ra that \

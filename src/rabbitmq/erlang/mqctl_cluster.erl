@@ -16,7 +16,7 @@ evidence(_Input) ->
             _ -> [downs, up, tables]
         end,
     IsRunning = mqctl_errors:or_null(fun rabbit:is_running/0),
-    Facts = [ {Field, read(Field, IsRunning)} || Field <- [version, stopped, fenced, canEditRaft | StoreFields] ],
+    Facts = [ {Field, read(Field, IsRunning)} || Field <- [version, stopped, fenced, raftSupport | StoreFields] ],
     maps:from_list([{khepri, Khepri}, {running, IsRunning} | Facts]).
 
 
@@ -29,7 +29,7 @@ read(Field, _NotRunning) -> mqctl_errors:or_null(fun() -> fact(Field) end).
 fact(version) -> list_to_binary(rabbit_misc:version());
 fact(stopped) -> mqctl_health:is_stopped();
 fact(fenced) -> mqctl_fence:fenced();
-fact(canEditRaft) -> mqctl_raft:can_edit_state();
+fact(raftSupport) -> mqctl_raft:support();
 fact(downs) -> mnesia_recover:get_mnesia_downs();
 fact(up) -> mnesia:system_info(running_db_nodes);
 fact(tables) -> length(mnesia:system_info(tables));

@@ -2,7 +2,7 @@
 %% coordinator and each quorum queue are such clusters.
 -module(mqctl_raft).
 
--export([shrink/2, can_edit_state/0]).
+-export([shrink/2, support/0]).
 
 
 %% Reduces the named cluster to its members on these brokers, which must all respond. The caller has
@@ -22,9 +22,19 @@ shrink(Name, Brokers) ->
     end.
 
 
+%% What `shrink` can use to go on without a majority.
+-spec support() -> tested | public | none.
+support() ->
+    code:ensure_loaded(ra_server_proc),
+    case {can_edit_state(), mqctl_versions:can_shrink_raft_cluster()} of
+        {true, _} -> tested;
+        {false, true} -> public;
+        {false, false} -> none
+    end.
+
+
 %% Whether this version of Ra has been tested with `within` and `append_membership`. They are, in
 %% order, those of RabbitMQ 3.8.19, 3.9.9, 3.10.8, 3.12.13, 3.13.7, 4.0.5, 4.1.3, 4.2.5 and 4.3.
--spec can_edit_state() -> boolean().
 can_edit_state() ->
     application:load(ra),
     {ok, Version} = application:get_key(ra, vsn),

@@ -139,22 +139,55 @@ fn stays_closed_until_the_old_processes_are_known_to_be_gone() {
 
 /// The old pods were deleted by force before the recovery, so their addresses are unknown.
 #[test]
-fn a_broker_without_an_address_gets_its_grace_period() {
+fn a_broker_without_an_address_needs_a_known_node_and_its_grace_period() {
     let just_now = jiff::Timestamp::now().to_string();
-    for (back_since, code) in [(just_now.as_str(), 78), (LONG_AGO, 0)] {
-        let world = two_nodes_lost();
-        for pod in &PODS[1..] {
-            let mut claim = objects::claim(&format!("data-{pod}"));
-            claim["metadata"]["annotations"] =
-                json!({"volume.kubernetes.io/selected-node": "node-b"});
-            world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
+    let cases =
+        [(None, LONG_AGO, 78), (Some("node-b"), &just_now, 78), (Some("node-b"), LONG_AGO, 0)];
+
+    for (node, back_since, code) in cases {
+        let world = two_brokers_given_up();
+        let mut recovery = world.journal()["recovery"].take();
+        assert_eq!(recovery["cutOff"][0]["node"], Value::Null);
+        for broker in recovery["cutOff"].as_array_mut().unwrap() {
+            broker["node"] = json!(node);
         }
-        world.run(&FORCE_BOOT).assert_exit(3);
+        world.record("recovery", &recovery);
 
         hold_since(&world, "node-b", back_since);
         answer_alone(&world);
         world.run(&REPLACE).assert_exit(code);
     }
+}
+
+#[test]
+fn the_fence_corrects_a_record_that_is_gone_or_names_the_survivor() {
+    for record in [json!([]), json!(["prodmq-0"])] {
+        let world = two_brokers_given_up();
+        world.remove("cluster/configmap.prodmq-hold");
+        world.record("givenUp", &record);
+
+        survivor_reports(&world, "\n@@ fence\n%% prodmq-1 prodmq-2\n", "");
+        let probe = std::fs::read_to_string(world.path("cluster/probe.prodmq-0")).unwrap();
+        let members = probe.lines().find(|line| line.starts_with("{['rabbit@")).unwrap();
+        world.write("cluster/probe.prodmq-0", &probe.replace(members, "{['rabbit@prodmq-0'],[]}."));
+
+        let mut status = objects::broker_status("prodmq-0");
+        status["fenced"] = json!(["rabbit@prodmq-1", "rabbit@prodmq-2"]);
+        world.object("answer.prodmq-0", &status);
+        assert!(world.run(&["status", "prodmq"]).stdout.contains("given up"));
+
+        world
+            .run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"])
+            .assert_exit(3);
+        assert_eq!(world.journal()["givenUp"], json!(PODS[1..]));
+    }
+}
+
+#[test]
+fn refuses_up_front_if_ra_cannot_go_on_without_a_majority() {
+    let world = two_nodes_lost();
+    survivor_reports(&world, "", "\"raftSupport\":\"none\",");
+    world.run(&FORCE_BOOT).assert_exit(78).assert_unchanged();
 }
 
 #[test]

@@ -159,8 +159,8 @@ fn replacing_the_volumes_takes_its_own_confirmation() {
 
       ·  Save the definitions        to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       !  Replace prodmq-1, prodmq-2  DESTRUCTIVE: loses whatever only they had
-           mqctl couldn't check whether prodmq-1 kept running after the recovery; its data goes with its PVC
-           mqctl couldn't check whether prodmq-2 kept running after the recovery; its data goes with its PVC
+           mqctl couldn't check whether prodmq-1 kept running after the recovery; its PVC is deleted
+           mqctl couldn't check whether prodmq-2 kept running after the recovery; its PVC is deleted
       !  Delete PVC data-prodmq-1    DESTRUCTIVE
       !  Delete PVC data-prodmq-2    DESTRUCTIVE
       ~  Open the fence              so that the new brokers can join

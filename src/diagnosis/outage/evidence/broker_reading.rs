@@ -270,6 +270,20 @@ pub struct RaftPosition {
     pub commit_index: u64,
 }
 
+/// How many members of a Raft cluster can continue without a majority, on this version of Ra.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "lowercase")]
+pub enum RaftSupport {
+    /// The version is untested, and too old to do it by itself.
+    None,
+    /// Only one, through Ra's public API.
+    Public,
+    /// Any number, by editing Ra's state.
+    Tested,
+}
+
 /// What the Erlang VM of a running or waiting broker reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -289,10 +303,8 @@ pub struct VmReport {
     /// The members that the Khepri store lists.
     pub members: Option<Vec<String>>,
     pub raft: Option<RaftPosition>,
-    /// Whether mqctl can continue a Raft cluster with several members that aren't a majority. That
-    /// depends on the version of Ra.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub can_edit_raft: Option<bool>,
+    pub raft_support: Option<RaftSupport>,
     /// The brokers that were given up, and that can't connect to this one.
     #[serde(skip_serializing)]
     #[schemars(skip)]

@@ -11,7 +11,7 @@ use crate::rabbitmq::BootPhase;
 use crate::rabbitmq::versions::Series;
 use crate::system::timestamp::Timestamp;
 use absence::Absence;
-use broker_reading::{BrokerReading, MetadataStore};
+use broker_reading::{BrokerReading, MetadataStore, RaftSupport};
 use damage::Damage;
 use shutdown_order::{Confidence, ShutdownOrder};
 
@@ -189,15 +189,24 @@ impl Evidence {
             || self.nodes.iter().any(|node| node.runs)
     }
 
+    pub(crate) fn has_lost_node(&self) -> bool {
+        self.nodes.iter().any(|node| node.absence.is_some_and(Absence::is_node_lost))
+    }
+
     /// Returns whether some brokers were given up, and all the others are serving clients and keep
     /// them out.
     pub fn is_waiting_for_replacements(&self) -> bool {
-        let held = self.pods_where(|node| node.absence == Some(Absence::GivenUp));
-        let mut fences = self.readings().filter_map(|it| it.vm.as_ref()?.fenced.as_ref());
+        self.is_fence_closed() == Some(true)
+    }
 
-        (1..self.nodes.len()).contains(&held.len())
-            && self.nodes.iter().all(|node| node.runs || held.contains(&node.pod))
-            && fences.all(|fenced| held.iter().all(|pod| fenced.contains(pod)))
+    /// `None` unless some brokers were given up, and all the others are serving clients.
+    pub(crate) fn is_fence_closed(&self) -> Option<bool> {
+        let held = self.pods_where(|node| node.absence == Some(Absence::GivenUp));
+        let is_serving = (1..self.nodes.len()).contains(&held.len())
+            && self.nodes.iter().all(|node| node.runs || held.contains(&node.pod));
+
+        let mut fences = self.readings().filter_map(|it| it.vm.as_ref()?.fenced.as_ref());
+        is_serving.then(|| fences.all(|fenced| held.iter().all(|pod| fenced.contains(pod))))
     }
 }
 
@@ -300,8 +309,10 @@ impl BrokerEvidence {
         self.reading.as_ref().and_then(|reading| reading.vm.as_ref()?.stopped) == Some(true)
     }
 
-    pub(crate) fn has_untested_ra(&self) -> bool {
-        self.reading.as_ref().and_then(|reading| reading.vm.as_ref()?.can_edit_raft) == Some(false)
+    /// If the broker didn't say, it checks again before it changes anything.
+    pub(crate) fn raft_support(&self) -> RaftSupport {
+        let reported = self.reading.as_ref().and_then(|it| it.vm.as_ref()?.raft_support);
+        reported.unwrap_or(RaftSupport::Tested)
     }
 
     pub fn has_upgrade_lock(&self) -> bool {

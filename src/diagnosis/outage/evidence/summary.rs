@@ -5,6 +5,9 @@ use crate::diagnosis::finding::pods_do;
 use crate::live::state::ClusterState;
 
 pub(crate) fn describe(state: &ClusterState, evidence: &Evidence) -> String {
+    if evidence.is_fence_closed() == Some(false) {
+        return "the fence against the brokers that were given up is open".to_owned();
+    }
     if evidence.is_waiting_for_replacements() {
         return state.describe_given_up();
     }

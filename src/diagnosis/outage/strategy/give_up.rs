@@ -2,7 +2,7 @@
 
 use super::{Evaluation, Keep, Strategy, StrategyDetails};
 use crate::diagnosis::outage::evidence::absence::Absence;
-use crate::diagnosis::outage::evidence::broker_reading::MetadataStore;
+use crate::diagnosis::outage::evidence::broker_reading::{MetadataStore, RaftSupport};
 use crate::diagnosis::outage::evidence::{BrokerEvidence, Conclusion, Evidence};
 
 /// Keeps every broker that can start from its own data, and gives up on the rest.
@@ -62,7 +62,11 @@ pub(super) fn evaluate(evidence: &Evidence, keep: Option<Keep<'_>>) -> Evaluatio
 
     // Without a majority, Ra's public API can only continue with a single member.
     let leaving = evidence.pods_where(|node| lost.contains(&node.pod) && !node.is_given_up());
-    if first.len() <= leaving.len() && evidence.nodes.iter().any(BrokerEvidence::has_untested_ra) {
+    let support = evidence.nodes.iter().map(BrokerEvidence::raft_support).min();
+    if first.len() <= leaving.len() && support < Some(RaftSupport::Tested) {
+        if support == Some(RaftSupport::None) {
+            return Err("this version of Ra can't continue without a majority".to_owned());
+        }
         if !matches!(evidence.conclusion, Conclusion::Mnesia(_)) {
             first.sort_by_key(|pod| keep != Some(Keep(pod)));
         }
@@ -70,10 +74,12 @@ pub(super) fn evaluate(evidence: &Evidence, keep: Option<Keep<'_>>) -> Evaluatio
         lost.sort();
     }
 
-    let risk = format!(
-        "classic queues on {} come back empty; anything stored only there is lost",
-        lost.join(", ")
-    );
+    let risk = if evidence.is_fence_closed().is_some() {
+        "only closes the fence against them, and loses nothing".to_owned()
+    } else {
+        let lost = lost.join(", ");
+        format!("classic queues on {lost} come back empty; anything stored only there is lost")
+    };
     Ok((StrategyDetails { first, lost, ..StrategyDetails::default() }, risk))
 }
 
