@@ -18,12 +18,13 @@ keep_out(Brokers) ->
 
     %% Cookies only exist while distribution runs. RabbitMQ starts that twice early in its boot,
     %% first under a temporary name. No Raft member or metadata store is up until much later.
+    %% `Close` gets its own process, because it fails if distribution stops in the meantime.
     Watch = fun Watch(false = _IsDistributed) ->
                     timer:sleep(1),
                     Watch(is_alive());
                 Watch(true) ->
                     Distribution = monitor(process, net_kernel),
-                    catch Close(),
+                    spawn(Close),
                     receive
                         {'DOWN', Distribution, _, _, _} -> Watch(false)
                     end

@@ -1,4 +1,4 @@
-%% Cleans up after a move from Mnesia to Khepri that a stopping broker cut short.
+%% Cleans up after a move from Mnesia to Khepri that a stopping broker interrupted.
 %%
 %% If that was the broker in charge, the others keep `khepri_db` in `state_changing` until they
 %% restart, and no broker can join them. In any case, the Khepri stores stay clustered. A second
