@@ -3,38 +3,62 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result, bail};
 
+use super::execution::Execution;
 use super::hooks::{fetch_revision, helm_target};
-use super::{Action, Plan, Step};
+use super::{Plan, Step};
 use crate::context::Context;
 use crate::helm::hooks::Operation;
 use crate::helm::privileges::{self, Privilege, PrivilegeKind};
 use crate::helm::review::Review;
-use crate::helm::stored_revision::{Approval, StoredRevision};
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
+use crate::live::stored_revision::Concern;
 use crate::text::Text;
 
 const UNKNOWN: &str = "May run Helm hooks: Helm couldn't list the chart's hooks or objects";
+
+/// Why a step needs the release name.
+pub(super) const UNAPPROVED: &str = "Helm's record of the release goes beyond the profile";
 
 pub(super) fn add_to(context: &Context, plan: &mut Plan) -> Result<()> {
     let mut shown = BTreeSet::new();
 
     for step in &mut plan.steps {
-        for action in step.actions.clone() {
-            let Action::Do(op) = action else { continue };
-            let Some(target) = &helm_target(&op, &plan.target) else { continue };
+        for op in step.ops(&plan.target, &plan.names) {
+            let Some(review) = review(context, &plan.target, &op)? else { continue };
 
-            let review = match op.effect() {
-                Effect::Uninstalls { .. } => review_uninstall(context, target)?,
-                Effect::RollsBack { revision, .. } => review_rollback(context, target, *revision)?,
-                _ => continue,
-            };
-            show(review, step, &mut shown);
+            let concerns = plan.approval.concerns(context, review.as_ref().ok());
+            if !concerns.is_empty() {
+                step.needs_release_name = Some(UNAPPROVED);
+            }
+            plan.concerns.extend(concerns);
+            show(review.ok(), step, &mut shown);
         }
     }
     context.stop_if_interrupted()
+}
+
+/// What the operation would now do that the profile doesn't approve.
+///
+/// # Errors
+/// Helm can't read its records.
+pub(super) fn concerns(run: &Execution<'_>, op: &Op) -> Result<Vec<Concern>> {
+    let Some(review) = review(run.context, &run.plan.target, op)? else { return Ok(Vec::new()) };
+    Ok(run.plan.approval.concerns(run.context, Some(&review?)))
+}
+
+/// Repeats the review right before Helm runs. Stopping the brokers can take minutes, and tells
+/// everyone in the namespace what's coming.
+pub(super) fn require_unchanged(run: &Execution<'_>, op: &Op) -> Result<()> {
+    if run.plan.concerns.contains(&Concern::Unreadable) {
+        return Ok(());
+    }
+    if let Some(new) = concerns(run, op)?.iter().find(|it| !run.plan.concerns.contains(it)) {
+        bail!("Helm's record has changed since mqctl reviewed it: {new}");
+    }
+    Ok(())
 }
 
 /// Adds a review to its step, except for the privileges that the plan has already `shown`.
@@ -59,38 +83,37 @@ fn describe_deletion(privilege: &Privilege) -> String {
     format!("{verb} an object outside the namespace: {privilege}")
 }
 
-fn review_uninstall(context: &Context, target: &Target) -> Result<Option<Review>> {
-    let Ok(last) = fetch_revision(context, target, None)? else { return Ok(None) };
-
-    let mut review = Review::new(Operation::Delete, &last.objects, "", target);
-    review.add_deletions(&privileges::in_manifest(&last.manifest, &target.namespace));
+/// `None` unless the operation acts on a stored revision. The inner error says why Helm couldn't
+/// show it.
+fn review(context: &Context, target: &Target, op: &Op) -> Result<Option<Result<Review>>> {
+    let Some(target) = &helm_target(op, target) else { return Ok(None) };
+    let review = match *op.effect() {
+        Effect::Uninstalls { .. } => review_uninstall(context, target),
+        Effect::RollsBack { revision, .. } => review_rollback(context, target, revision),
+        _ => return Ok(None),
+    };
+    context.stop_if_interrupted()?;
     Ok(Some(review))
 }
 
-/// A rollback applies the target revision and runs its hooks. No profile vouches for that record,
-/// so all of its privileges count.
-fn review_rollback(
+fn review_uninstall(context: &Context, target: &Target) -> Result<Review> {
+    let last = fetch_revision(context, target, None)?;
+
+    let mut review = Review::new(Operation::Delete, &last.objects, "", target);
+    review.add_deletions(&privileges::in_manifest(&last.manifest, &target.namespace));
+    Ok(review)
+}
+
+/// A rollback applies the target revision and runs its hooks.
+pub(crate) fn review_rollback(
     context: &Context,
     target: &Target,
     revision: Option<u64>,
-) -> Result<Option<Review>> {
-    let Ok(last) = fetch_revision(context, target, None)? else { return Ok(None) };
-    let Some(number) = revision.or_else(|| last.revision?.checked_sub(1)) else { return Ok(None) };
-    let Ok(previous) = fetch_revision(context, target, Some(number))? else { return Ok(None) };
+) -> Result<Review> {
+    let last = fetch_revision(context, target, None)?;
+    let number = revision.or_else(|| last.revision?.checked_sub(1));
+    let number = number.context("Helm has no earlier revision")?;
 
-    Ok(Some(StoredRevision::for_rollback(&last, &previous, target).review))
-}
-
-impl Approval {
-    /// Whether the operation may run with nobody there to review it.
-    ///
-    /// # Errors
-    /// Helm can't read one of the two revisions.
-    pub(super) fn covers(&self, context: &Context, target: &Target, op: &Op) -> Result<bool> {
-        let Effect::RollsBack { revision, .. } = *op.effect() else { return Ok(true) };
-        let last = fetch_revision(context, target, None)??;
-        let record = fetch_revision(context, target, revision)??;
-
-        Ok(StoredRevision::for_rollback(&last, &record, target).concerns(Some(self)).is_empty())
-    }
+    let previous = fetch_revision(context, target, Some(number))?;
+    Ok(Review::of_stored(Operation::Rollback, &last.manifest, &previous, target))
 }

@@ -7,7 +7,7 @@ use anyhow::{Error, Result};
 
 use super::execution::Execution;
 use super::report::ExecutionReport;
-use super::{Approval, Impact, Plan, Step, run};
+use super::{Impact, Plan, Step, chart_review, run};
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::text::{Text, mqctl};
 
@@ -22,8 +22,6 @@ pub(crate) trait Fallback: Debug + Send + Sync {
     /// # Errors
     /// Going back isn't safe. The message completes "mqctl didn't roll back, because …".
     fn plan(&self, run: &Execution<'_>) -> Result<Vec<Step>>;
-
-    fn approval(&self) -> &Approval;
 
     /// What else to do if mqctl won't go back by itself.
     fn alternative(&self, profile: &str) -> Text {
@@ -96,8 +94,8 @@ fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Fai
         }
     };
 
-    let is_covered = match is_covered_by_consent(run, &steps, fallback.approval()) {
-        Ok(is_covered) => is_covered,
+    let is_approved = match is_approved(run, &steps) {
+        Ok(is_approved) => is_approved,
         Err(cause) => {
             pass_on_interruption(&cause, failure);
             failure.hints.insert(0, abandon.comment("tries again"));
@@ -106,7 +104,7 @@ fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Fai
             );
         }
     };
-    if !is_covered {
+    if !is_approved {
         failure.hints.insert(0, abandon.comment("shows the rollback and asks"));
         return "mqctl didn't roll back, because the previous revision needs a review".to_owned();
     }
@@ -135,10 +133,11 @@ fn pass_on_interruption(cause: &Error, failure: &mut Failure) {
     }
 }
 
-fn is_covered_by_consent(run: &Execution<'_>, steps: &[Step], approval: &Approval) -> Result<bool> {
+/// The release name doesn't help here, because it was given for the change and not for its reversal.
+fn is_approved(run: &Execution<'_>, steps: &[Step]) -> Result<bool> {
     let Plan { target, names, .. } = run.plan;
     for op in steps.iter().flat_map(|step| step.ops(target, names)) {
-        if !approval.covers(run.context, target, &op)? {
+        if !chart_review::concerns(run, &op)?.is_empty() {
             return Ok(false);
         }
     }

@@ -8,6 +8,7 @@ use std::ops::RangeInclusive;
 use anyhow::Result;
 use jiff::Timestamp;
 
+use super::chart_review;
 use super::execution::Execution;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::record::ReleaseRecord;
@@ -27,6 +28,8 @@ pub(super) fn run(run: &Execution<'_>, op: &Op, release: &str) -> Result<()> {
         if !attempts.is_empty() && settle(run, op, &target, &attempts)? == Progress::Complete {
             return Ok(());
         }
+
+        chart_review::require_unchanged(run, op)?;
 
         let began = clock::now();
         let result = run.require(op.command());

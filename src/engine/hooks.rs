@@ -23,17 +23,16 @@ pub(super) fn read(context: &Context, call: &CommandSpec) -> Result<CommandOutpu
     Ok(reply)
 }
 
-/// The inner error says why Helm couldn't show the revision.
 pub(super) fn fetch_revision(
     context: &Context,
     target: &Target,
     revision: Option<u64>,
-) -> Result<Result<RevisionHooks>> {
+) -> Result<RevisionHooks> {
     let reply = read(context, &hooks::status(target, revision))?;
     if !reply.success() {
-        return Ok(Err(kubectl::from_output("helm status", &reply).into()));
+        return Err(kubectl::from_output("helm status", &reply).into());
     }
-    Ok(RevisionHooks::parse(&reply).context("`helm status` returned invalid output"))
+    RevisionHooks::parse(&reply).context("`helm status` returned invalid output")
 }
 
 /// Adds the hook that Helm stopped at to the error. Helm's own timeout message doesn't mention it.
@@ -54,7 +53,7 @@ pub(crate) fn explain_failure(
         return error;
     }
 
-    let last = fetch_revision(context, target, None).ok().and_then(Result::ok);
+    let last = fetch_revision(context, target, None).ok();
     let Some(failure) = error.downcast_mut::<Failure>() else { return error };
 
     // Helm deletes the release record even if a `post-delete` hook fails.

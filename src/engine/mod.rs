@@ -19,12 +19,12 @@ use crate::kube::target::Target;
 use crate::live::journal::DeployOptions;
 use crate::live::observe::require_permissions_for;
 use crate::live::state::{ClusterState, PodState, ProfileMismatch};
+use crate::live::stored_revision::{Approval, Concern};
 use crate::profile::Release;
 use crate::text::Text;
 use crate::ui::page::Page;
 
 pub use crate::diagnosis::health::ExpectedHealth;
-pub(crate) use crate::helm::stored_revision::Approval;
 pub(crate) use comparison::Loss;
 pub use danger::Danger;
 pub(crate) use deploy::Deploy;
@@ -40,7 +40,7 @@ pub(crate) use verb::Verb;
 
 pub(crate) mod absent;
 mod baselines;
-mod chart_review;
+pub(crate) mod chart_review;
 mod comparison;
 mod consent;
 pub(crate) mod create_secret;
@@ -119,6 +119,10 @@ pub struct Plan {
     /// Set if the plan rolls out a change to running brokers. A wait then ends as soon as it's clear
     /// that one of them won't start.
     pub(crate) fallback: Option<Arc<dyn Fallback>>,
+    pub(crate) approval: Arc<Approval>,
+    /// What Helm's records would do beyond that approval. The plan shows these, and needs the release
+    /// name.
+    pub(crate) concerns: Vec<Concern>,
     /// The flags that a later run needs to finish this deploy.
     pub(crate) deploy_options: Option<DeployOptions>,
     /// Set if the plan counts as partly done, rather than failed, when some brokers can't start.
@@ -185,6 +189,8 @@ impl Plan {
             reconnect_timeout: profile.timeouts.reconnect,
             fails_on_stuck_pods: false,
             fallback: None,
+            approval: Approval::of(release),
+            concerns: Vec::new(),
             deploy_options: None,
             tolerance: None,
             protected: profile.protected || state.secret_annotations.is_protected,

@@ -91,6 +91,7 @@ fn images(value: &Value) -> BTreeSet<String> {
 }
 
 /// A revision's hooks, as reported by `helm status` or a dry run.
+#[derive(Default)]
 pub(crate) struct RevisionHooks {
     pub(crate) revision: Option<u64>,
     pub(crate) objects: Vec<Value>,

@@ -30,7 +30,6 @@ pub mod record;
 pub mod record_secrets;
 pub mod removed_apis;
 pub(crate) mod review;
-pub(crate) mod stored_revision;
 pub(crate) mod value_flags;
 
 const ANY_STATE: [&str; 6] =

@@ -294,10 +294,7 @@ impl Review<'_> {
     }
 
     fn add_for_object(&mut self, kind: PrivilegeKind, detail: String) {
-        // Skip the metadata, because the labels change with every chart version.
-        let fields = self.object.as_object().into_iter().flatten();
-        let content: Vec<_> = fields.filter(|(key, _)| *key != "metadata").collect();
-        self.add(None, kind, detail, digest_of(&json!(content)));
+        self.add(None, kind, detail, content_digest(self.object));
     }
 
     fn add(
@@ -381,6 +378,13 @@ fn as_text(value: &Value) -> String {
         Value::Array(list) => list.iter().map(as_text).collect::<Vec<_>>().join(", "),
         other => other.to_string(),
     }
+}
+
+/// Skips the metadata, because the labels change with every chart version.
+pub(crate) fn content_digest(object: &Value) -> String {
+    let fields = object.as_object().into_iter().flatten();
+    let content: Vec<_> = fields.filter(|(key, _)| *key != "metadata").collect();
+    digest_of(&json!(content))
 }
 
 fn digest_of(value: &Value) -> String {

@@ -4,29 +4,30 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::hooks::{self, Hook, Operation, RevisionHooks};
+use super::hooks::{Hook, Operation, RevisionHooks};
 use super::manifest_diff::masked_removal;
 use super::privileges::{self, Privilege, PrivilegeKind};
 use super::record::ReleaseRecord;
-use super::stored_revision::StoredRevision;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
 use crate::system::dns_names::is_dns_name;
-use crate::system::{parallel, yaml};
+use crate::system::yaml;
 use crate::text::printable::one_line;
-
-pub(crate) const UNREVIEWED: &str = "mqctl couldn't review Helm's record of it";
 
 /// What a reviewer needs to know about one Helm operation.
 pub(crate) struct Review {
     pub(crate) operation: Operation,
     pub(crate) hooks: Vec<Hook>,
+    /// They can contain secrets.
+    pub(crate) hook_objects: Vec<Value>,
     /// Helm recreates hooks on every run, so their privileges always need a review.
     pub(crate) hook_privileges: BTreeSet<Privilege>,
     pub(crate) object_privileges: BTreeSet<Privilege>,
     /// Why objects that Helm deletes matter: they may be outside the namespace, or grant access.
     pub(crate) deletions: BTreeSet<Privilege>,
+    /// The `object_privileges` that only let the brokers find each other.
+    pub(crate) peer_discovery: BTreeSet<Privilege>,
 }
 
 impl Review {
@@ -43,9 +44,37 @@ impl Review {
         let mut hook_privileges = privileges::in_objects(&running, &target.namespace);
         hook_privileges.retain(|privilege| privilege.kind != PrivilegeKind::Image);
 
-        let object_privileges = privileges::in_manifest(manifest, &target.namespace);
-        let hooks = operation.hooks(&running);
-        Self { operation, hooks, hook_privileges, object_privileges, deletions: BTreeSet::new() }
+        Self {
+            operation,
+            hooks: operation.hooks(&running),
+            hook_objects: running,
+            hook_privileges,
+            object_privileges: privileges::in_manifest(manifest, &target.namespace),
+            deletions: BTreeSet::new(),
+            peer_discovery: BTreeSet::new(),
+        }
+    }
+
+    /// For a revision that comes from Helm's records, and replaces the manifest `last`. This names
+    /// every role and binding, however harmless it looks.
+    pub(crate) fn of_stored(
+        operation: Operation,
+        last: &str,
+        next: &RevisionHooks,
+        target: &Target,
+    ) -> Self {
+        let mut review = Self::of_revision(operation, next, target);
+        let [mut revoked, granted] = [last, &next.manifest]
+            .map(|manifest| privileges::grants(&yaml::parse_documents(manifest)));
+
+        revoked.retain(|old| granted.iter().all(|new| new.object != old.object));
+        review.deletions.extend(revoked);
+        review.add_deletions(&privileges::in_manifest(last, &target.namespace));
+
+        // An ordinary review leaves out exactly the grants for peer discovery.
+        review.peer_discovery = &granted - &review.object_privileges;
+        review.object_privileges.extend(granted);
+        review
     }
 
     /// Helm deletes whatever the last revision lists and the next one doesn't, and that record is
@@ -82,31 +111,6 @@ impl Review {
             self.hook_privileges.insert(Privilege::unknown(why));
         }
     }
-}
-
-/// Checks a `helm rollback` before mqctl suggests it. Helm reads the records itself, because a
-/// forged one could look different to another parser. The replies contain secrets.
-///
-/// # Errors
-/// Returns a warning for the user if the rollback can't be reviewed, would lose a secret, or does
-/// more than someone who can edit the namespace could do alone.
-pub(crate) fn check_rollback(tools: &Tools, target: &Target, revision: u64) -> Result<(), String> {
-    let fetch = |revision| RevisionHooks::parse(&tools.run(&hooks::status(target, revision)).ok()?);
-    let (Some(last), Some(record)) = parallel::both(|| fetch(None), || fetch(Some(revision)))
-    else {
-        return Err(warn_against_rollback(revision, UNREVIEWED));
-    };
-
-    let mut concerns = StoredRevision::for_rollback(&last, &record, target).concerns(None);
-    concerns.extend(concern_about_secrets(tools, target, &last.manifest, &record.manifest));
-    if concerns.is_empty() {
-        return Ok(());
-    }
-    Err(warn_against_rollback(revision, &concerns.join("; ")))
-}
-
-pub(crate) fn warn_against_rollback(revision: u64, reason: &str) -> String {
-    format!("don't roll back to revision {revision} without checking it: {}", one_line(reason))
 }
 
 /// Returns a reason not to let Helm go from one manifest to the other: someone changed a Secret

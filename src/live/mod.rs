@@ -27,3 +27,4 @@ pub mod references;
 pub(crate) mod refusals;
 pub(crate) mod rendered;
 pub mod state;
+pub(crate) mod stored_revision;

@@ -80,7 +80,7 @@ pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
         omissions.extend(dependents::find(context, &Switch { live: &live, new, deployed, next })?);
         omissions.extend(preconditions::hand_edit(&live, deployed));
     }
-    omissions.extend(old.caveats());
+    omissions.extend(old.withdrawn_image());
     record.checked_profile = switch_draft::digest(text);
 
     if !is_resumed && !context.globals.dry_run {

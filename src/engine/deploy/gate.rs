@@ -8,7 +8,7 @@ use std::mem::take;
 use anyhow::Result;
 
 use super::references::{self, PlanEffects};
-use super::{Deploy, rendering};
+use super::{Deploy, ValuesSource, rendering};
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::lint;
@@ -16,6 +16,7 @@ use crate::engine::{Action, Danger, Loss, Plan, Step, chart_review};
 use crate::error::code::ErrorCode;
 use crate::helm::hooks::Operation;
 use crate::helm::manifest_diff::object_name;
+use crate::helm::privileges::Privilege;
 use crate::helm::review::Review;
 use crate::helm::{self, privileges};
 use crate::kube::op::Effect;
@@ -24,6 +25,7 @@ use crate::live::data_location::Separation;
 use crate::live::observe::permissions::{install_permissions, to_create};
 use crate::live::observe::require_helm_permissions;
 use crate::live::rendered::RenderedRelease;
+use crate::live::stored_revision::Approval;
 use crate::system::secret::SecretStore;
 
 /// Adds what the user has to know to each step that deploys.
@@ -49,6 +51,12 @@ pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStor
             }
             if let Action::Deploy(deploy) = &mut action {
                 let review = gate.check(deploy, step, &mut plan.notes.forecast)?;
+                if review
+                    .as_ref()
+                    .is_some_and(|it| relies_on_record(context, &plan.approval, deploy, it))
+                {
+                    step.needs_release_name = Some(chart_review::UNAPPROVED);
+                }
                 chart_review::show(review, step, &mut shown);
                 deploy.has_passed_gate = true;
             }
@@ -56,6 +64,20 @@ pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStor
         }
     }
     context.stop_if_interrupted()
+}
+
+/// Whether only Helm's record stands behind something that the deploy does outside the namespace, or
+/// to its permissions. Even with a profile's values, Helm deletes whatever the last record lists.
+fn relies_on_record(
+    context: &Context,
+    approval: &Approval,
+    deploy: &Deploy,
+    review: &Review,
+) -> bool {
+    match deploy.source {
+        ValuesSource::Profile => review.deletions.iter().any(Privilege::is_outside_namespace),
+        ValuesSource::Record => !approval.concerns(context, Some(review)).is_empty(),
+    }
 }
 
 struct Gate<'a> {

@@ -97,9 +97,10 @@ impl Deploy {
         Self { data: self.data.with_statuses(statuses), ..self }
     }
 
-    /// For another chart, after earlier steps have deleted the StatefulSet.
+    /// For another chart, after earlier steps have deleted the StatefulSet. Its profile was drafted
+    /// from Helm's record.
     pub(crate) fn switching_charts(self, kept: Vec<String>) -> Self {
-        Self { data: self.data.for_new_stateful_set(), kept, ..self }
+        Self { data: self.data.for_new_stateful_set(), source: ValuesSource::Record, kept, ..self }
     }
 
     /// See [`Op::restarting`].

@@ -59,6 +59,7 @@ pub(super) fn fetch(
     if review.operation == Operation::Upgrade {
         let deployed = privileges::in_manifest(deployed, &target.namespace);
         review.add_deletions(&deployed);
+        review.deletions.retain(|privilege| !deploy.kept.contains(&privilege.object));
 
         // A record can't vouch for itself.
         if deploy.source == ValuesSource::Profile {

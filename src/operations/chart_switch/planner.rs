@@ -6,10 +6,10 @@ use anyhow::Result;
 use serde_json::{Value, json};
 use strum::VariantArray as _;
 
-use super::Switch;
 use super::helm_history::ClearPending;
 use super::kept_objects::KeptObjects;
 use super::way_back::OldRevision;
+use super::{Switch, preconditions};
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -17,7 +17,7 @@ use crate::diagnosis::forecast::lint;
 use crate::engine::execution::Execution;
 use crate::engine::regression::{self, Intended, Judge};
 use crate::engine::report::ready_line;
-use crate::engine::{Condition, Deploy, Plan, Step, StepId, Task, Verb};
+use crate::engine::{Condition, Deploy, Plan, Step, StepId, Task, Verb, chart_review};
 use crate::helm::HelmRelease;
 use crate::kube::annotations::{BOOTED_TAG, PROFILE};
 use crate::kube::kubectl;
@@ -27,13 +27,14 @@ use crate::live::Live;
 use crate::live::journal::{ChartSwitch, Operation};
 use crate::live::preview::render::chart_values;
 use crate::live::state::IMAGE_TAG;
+use crate::live::stored_revision::{Approval, Concern};
 use crate::operations::backup::schedule;
 use crate::operations::brokers::shutdown::{Shutdown, shut_down};
 use crate::operations::brokers::{login, start};
 use crate::operations::definitions::backup;
 use crate::operations::deploy::omission::Omission;
 use crate::profile::helm::expected_digest;
-use crate::profile::{Release, record};
+use crate::profile::{Profile, Release, record};
 use crate::rabbitmq::service_level::Restriction;
 use crate::system::process::StdinPart;
 use crate::text::printable::one_line;
@@ -62,6 +63,11 @@ pub(crate) fn plan(context: &Context, input: &SwitchInput<'_>) -> Result<Plan> {
     }
     steps.push(begin(input));
 
+    // The new profile was drafted from Helm's record, so only the old one can vouch for it.
+    let approval = Approval::of(live.release());
+    let review = chart_review::review_rollback(context, target, Some(input.record.revision));
+    let concerns = approval.concerns(context, Some(&review?));
+
     let mut write_profile = input.write_profile.clone();
     let values = chart_values(profile, live);
     if is_deployed(live, &values) {
@@ -84,11 +90,18 @@ pub(crate) fn plan(context: &Context, input: &SwitchInput<'_>) -> Result<Plan> {
     last.push(finish(new));
     steps.extend(last.into_iter().map(|step| step.id(StepId::COMMIT)));
 
+    let mut rollback = "Automatic if the new brokers don't serve, or data is missing";
+    if !concerns.is_empty() {
+        rollback = "Not automatic, because the old revision needs a review";
+        steps.insert(0, warn_of_review(input.record.revision, profile, concerns));
+    }
+
     let image = &profile.image;
     let mut plan = Plan {
         summary: format!("Switch to the built-in chart with {}:{}", image.repository, image.tag),
         operation: Some(OperationKind::SwitchChart),
         fallback: Some(Arc::new(input.old.clone())),
+        approval,
         live_risks: lint::of_profile(new, next.objects()),
         next_steps: vec![ready_line(target), text!["Next: ", mqctl!["status", profile.name]]],
         timeout,
@@ -96,9 +109,27 @@ pub(crate) fn plan(context: &Context, input: &SwitchInput<'_>) -> Result<Plan> {
     };
     plan.notes.explanations.extend([
         ("Unchanged", "Volumes, node names, credentials, addresses and RabbitMQ version".into()),
-        ("Rollback", "Automatic if the new brokers don't serve, or data is missing".into()),
+        ("Rollback", rollback.into()),
     ]);
     Ok(plan)
+}
+
+fn warn_of_review(revision: u64, profile: &Profile, concerns: Vec<Concern>) -> Step {
+    let object = format!("revision {revision}");
+    let mut step = Step::reads(Verb::CHECK, object, "going back would do more than the profile");
+    step.needs_release_name = Some("this switch couldn't go back by itself");
+    step.warnings.push(text![
+        "Helm's record may be forged, or just out of date; to do without it, run: ",
+        preconditions::side_by_side(profile)
+    ]);
+
+    for concern in concerns {
+        match concern {
+            Concern::Grants(privilege) => step.privileges.push(privilege),
+            other => step.effects.push(format!("Review: {other}").into()),
+        }
+    }
+    step.listed()
 }
 
 /// Whether an earlier run got as far as starting all brokers with these values.

@@ -13,11 +13,10 @@ use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::forecast::lint::{forces_boot, images};
 use crate::engine::execution::Execution;
-use crate::engine::{Approval, Condition, Fallback, Plan, Step, Task, Verb};
+use crate::engine::{Condition, Fallback, Plan, Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::HelmRelease;
-use crate::helm::privileges::{self, PrivilegeKind};
 use crate::kube::op::Op;
 use crate::kube::recovery::publish_not_ready_addresses;
 use crate::kube::target::Target;
@@ -42,7 +41,6 @@ pub(crate) struct OldRevision {
     release: Release,
     number: u64,
     pub(crate) objects: Arc<RenderedRelease>,
-    approval: Approval,
 }
 
 /// Leaves out the objects, because they contain secrets.
@@ -55,22 +53,11 @@ impl fmt::Debug for OldRevision {
 impl OldRevision {
     pub(crate) fn fetch(tools: &Tools, release: &Release, number: u64) -> Result<Self> {
         let objects = helm_history::fetch(tools, &release.target, number)?;
-        let approval = Approval::of(objects.objects(), &release.target);
-        Ok(Self { release: release.clone(), number, objects: Arc::new(objects), approval })
-    }
-
-    /// What the user has to know about the way back. Anyone in the namespace can forge Helm's record,
-    /// so an automatic rollback may only apply privileges that the plan has shown.
-    pub(crate) fn caveats(&self) -> Vec<Omission> {
-        let all = privileges::in_objects(self.objects.objects(), &self.release.target.namespace);
-        let reapplied = all.iter().filter(|privilege| privilege.kind != PrivilegeKind::Image);
-
-        let notes = reapplied.map(|it| Omission::harmless(format!("after a rollback, {it}")));
-        notes.chain(self.withdrawn_image()).collect()
+        Ok(Self { release: release.clone(), number, objects: Arc::new(objects) })
     }
 
     /// A node may delete its copy of such an image as soon as no pod uses it.
-    fn withdrawn_image(&self) -> Option<Omission> {
+    pub(crate) fn withdrawn_image(&self) -> Option<Omission> {
         let pod = &self.objects.stateful_set(&self.release)?.spec.template.spec;
         let mut all = pod.all_containers().filter_map(|container| container.image.as_deref());
         let image = all.find(|image| images::is_withdrawn(image))?;
@@ -202,10 +189,6 @@ impl Fallback for OldRevision {
             }
         }
         Ok(self.steps(&live)?)
-    }
-
-    fn approval(&self) -> &Approval {
-        &self.approval
     }
 
     fn alternative(&self, profile: &str) -> Text {

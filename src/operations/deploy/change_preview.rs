@@ -97,19 +97,7 @@ fn fetch_next_revision(
     let backup = backup::file(context, target)?;
     let secrets_to_keep = replaced_secrets::fetch(&context.tools, request, preview.as_ref())?;
 
-    // An automatic rollback may only apply what the profile would.
-    let may_roll_back = preview.is_none() && state.journal.last_good.is_some();
-    let rendered_offline =
-        if may_roll_back { render_offline(context, request)? } else { Vec::new() };
-
-    Ok(NextRevision {
-        preview,
-        rendered_offline,
-        answers,
-        cannot_grow,
-        secrets_to_keep,
-        backup: Some(backup),
-    })
+    Ok(NextRevision { preview, answers, cannot_grow, secrets_to_keep, backup: Some(backup) })
 }
 
 /// Returns the next revision if Helm can compare it with the last one. Always returns the replies

@@ -2,8 +2,6 @@
 
 use std::path::PathBuf;
 
-use serde_json::Value;
-
 use crate::live::preview::UpgradePreview;
 use crate::live::state::ClusterState;
 use crate::rabbitmq::BrokerStatus;
@@ -14,8 +12,6 @@ pub struct NextRevision {
     /// `None` if nothing would change, or if Helm cannot compare the revisions, as after an
     /// interrupted upgrade.
     pub preview: Option<UpgradePreview>,
-    /// The profile's objects, if an unfinished rollout has no preview.
-    pub rendered_offline: Vec<Value>,
     /// Each running broker's pod name, with its response or the reason it didn't respond.
     pub answers: Vec<(String, Result<BrokerStatus, String>)>,
     /// Why the API server won't let the volumes grow.
@@ -27,10 +23,6 @@ pub struct NextRevision {
 }
 
 impl NextRevision {
-    pub(super) fn objects(&self) -> &[Value] {
-        self.preview.as_ref().map_or(&self.rendered_offline, |preview| &preview.rendered)
-    }
-
     /// The status of each broker that responded.
     pub(super) fn statuses(&self) -> impl Iterator<Item = &BrokerStatus> {
         self.answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())

@@ -7,7 +7,7 @@ use super::request::ChangeRequest;
 use super::steps::replaced_secrets;
 use super::{profile_changes, rollout};
 use crate::engine::execution::Execution;
-use crate::engine::{Approval, Fallback, Step, Verb};
+use crate::engine::{Fallback, Step, Verb};
 use crate::live::Live;
 use crate::live::journal::LastGood;
 use crate::live::observe::StateQuery;
@@ -27,7 +27,6 @@ pub(super) struct WayBack {
     /// Why the rest of a mixed change has no way back, once its settings are in place.
     after_settings: Option<&'static str>,
     recorded_profile: Option<String>,
-    approval: Approval,
 }
 
 impl WayBack {
@@ -55,15 +54,7 @@ impl WayBack {
             return None;
         };
 
-        let rendered = change.next.objects();
-        let approval = Approval::of(rendered, &release.target);
-        Some(Self {
-            release: release.clone(),
-            destination,
-            after_settings: None,
-            recorded_profile,
-            approval,
-        })
+        Some(Self { release: release.clone(), destination, after_settings: None, recorded_profile })
     }
 
     /// Makes this the way back for the first part of `whole`. `None` if it doesn't lead anywhere.
@@ -110,10 +101,6 @@ impl Fallback for WayBack {
         let steps = rollback::steps(&live, good, self.recorded_profile.as_deref())?;
         rollback::require_harmless(run, &live, good)?;
         Ok(steps)
-    }
-
-    fn approval(&self) -> &Approval {
-        &self.approval
     }
 }
 

@@ -8,15 +8,16 @@ use serde_json::Value;
 use crate::chart::split_title;
 use crate::context::Context;
 use crate::engine::Deploy;
+use crate::helm::hooks::{Operation, RevisionHooks};
 use crate::helm::manifest_diff::ManifestDiff;
-use crate::helm::stored_revision::{Approval, StoredRevision};
+use crate::helm::review::Review;
 use crate::helm::{self, ChartSource, review};
 use crate::kube::objects::container::Container;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::live::Live;
 use crate::live::data_location::ExistingData;
-use crate::live::preview::render::render_chart;
 use crate::live::rendered::RenderedRelease;
+use crate::live::stored_revision::Approval;
 use crate::profile::Release;
 use crate::system::process::StdinPart;
 use crate::system::secret::{SecretStore, references};
@@ -67,14 +68,17 @@ impl DeployedChart {
 
         let rendered = chart.render(context, live.release())?;
         ensure!(
-            ManifestDiff::between(&manifest, &rendered).objects.is_empty(),
+            ManifestDiff::between(&manifest, &rendered.manifest).objects.is_empty(),
             "the chart has changed since it was deployed, or would generate new secrets"
         );
-        require_approved(
-            context,
-            live,
-            &StoredRevision::for_upgrade(&manifest, &rendered, target),
-        )?;
+
+        // This catches what an innocent-looking value makes the chart render. The concerns aren't
+        // quoted, because they were rendered from real secrets.
+        let review = Review::of_stored(Operation::Upgrade, &manifest, &rendered, target);
+        ensure!(
+            Approval::of(live.release()).concerns(context, Some(&review)).is_empty(),
+            "the deployed revision has roles, bindings or other privileges that the profile doesn't"
+        );
         require_same_brokers(live, &RenderedRelease::parse(&manifest))?;
         Ok(chart)
     }
@@ -116,38 +120,21 @@ impl DeployedChart {
         Ok(())
     }
 
-    fn render(&self, context: &Context, release: &Release) -> Result<String> {
+    fn render(&self, context: &Context, release: &Release) -> Result<RevisionHooks> {
         let values = vec![StdinPart::hidden("deployed values", self.values.to_string())];
         let dry_run = helm::dry_run(&release.target, &self.source, values);
 
         let reply = context.tools.run(&helm::with_server_lookup(dry_run.clone()))?;
-        if reply.success() {
-            return helm::read_rendered(&reply);
+        if let Some(revision) = RevisionHooks::parse(&reply) {
+            return Ok(revision);
         }
 
         // That fails on an older Helm, and while a revision is pending. The chart's own error is
         // left out, because it may quote a secret.
         let reply = context.tools.run(&helm::as_template(dry_run))?;
         ensure!(reply.success(), "Helm can't render the chart with the deployed values");
-        Ok(reply.stdout.to_string())
+        Ok(RevisionHooks { manifest: reply.stdout.to_string(), ..RevisionHooks::default() })
     }
-}
-
-/// Catches what an innocent-looking value makes the chart render.
-fn require_approved(context: &Context, live: &Live, revision: &StoredRevision) -> Result<()> {
-    if revision.concerns(None).is_empty() {
-        return Ok(());
-    }
-
-    let reply = render_chart(&context.tools, &context.cache()?, live.release(), live)?;
-    let approval = Approval::of(&yaml::parse_documents(&reply.stdout), live.target());
-
-    // The concerns aren't quoted, because this revision was rendered from real secrets.
-    ensure!(
-        revision.concerns(Some(&approval)).is_empty(),
-        "the deployed revision has roles, bindings or other privileges that the profile doesn't"
-    );
-    Ok(())
 }
 
 /// Helm reverts manual edits, and the brokers may not be able to boot without these.

@@ -40,8 +40,9 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     5. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
     6. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
     7. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
-    8. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
-    9. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    8. reads helm status prodmq --output json HELM_TARGET
+    9. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
+    10. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     ");
     let left = world.files_below("cluster");

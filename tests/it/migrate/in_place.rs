@@ -297,6 +297,72 @@ fn a_failed_data_check_goes_back() {
     assert_settled_on(&world, Chart::Old);
 }
 
+const FORGED_BINDING: &str = "---
+kind: ClusterRoleBinding
+metadata: {name: forged}
+roleRef: {kind: ClusterRole, name: cluster-admin}
+subjects: [{kind: ServiceAccount, name: editor, namespace: rabbitmq}]
+";
+
+const OLD_RECORD: &str = "helm status prodmq * --revision 1*";
+
+fn old_record_with(world: &World, object: &str) -> String {
+    let manifest = format!("{}\n{object}", read_file(world, "previous/manifest"));
+    json!({"version": 1, "manifest": manifest}).to_string()
+}
+
+fn rolls_back(run: &Transcript) -> bool {
+    run.calls.iter().any(|call| call.fits("helm rollback *"))
+}
+
+#[test]
+fn a_forged_record_is_reported_first_and_never_applied_unattended() {
+    let world = hiding_messages();
+    world.respond(OLD_RECORD, 0, &old_record_with(&world, FORGED_BINDING), "");
+
+    let refused = world.run(&SWITCH).assert_exit(64);
+    assert_no_broker_stopped(&world, &refused);
+    for text in ["Review: ClusterRoleBinding/forged grants", "Not automatic", "--as prodmq-next"] {
+        assert!(refused.output().contains(text), "{refused}");
+    }
+    let plan = world.run(&[&SWITCH[..], &["--dry-run", "-o", "json"]].concat()).assert_exit(0);
+    assert!(plan.stdout.contains(r#""object": "ClusterRoleBinding/forged""#), "{plan}");
+
+    // The release name allows the switch, but not the record.
+    let failed = world.run(&with_release_name(&SWITCH)).assert_exit(3);
+    assert!(!rolls_back(&failed) && failed.stderr.contains("needs a review"), "{failed}");
+
+    assert!(!rolls_back(&world.run(&ABANDON).assert_exit(64)));
+    world.run(&with_release_name(&ABANDON)).assert_exit(0);
+    assert_settled_on(&world, Chart::Old);
+}
+
+#[test]
+fn goes_back_to_a_privilege_that_the_old_profile_renders() {
+    let world = hiding_messages();
+    world.respond(OLD_RECORD, 0, &old_record_with(&world, FORGED_BINDING), "");
+    let rendered = json!({"manifest": FORGED_BINDING}).to_string();
+    world.respond("helm upgrade *bitnami-like* --dry-run *", 0, &rendered, "");
+
+    world.run(&SWITCH).assert_exit(78);
+    assert_settled_on(&world, Chart::Old);
+}
+
+#[test]
+fn a_record_that_is_forged_while_the_brokers_stop_is_not_applied() {
+    let world = on_bitnami();
+    world.run_killed("kill/after", HELM_UPGRADE, &SWITCH);
+    let forged = old_record_with(&world, FORGED_BINDING);
+    world.respond_after("kubectl * scale * --replicas 1*", OLD_RECORD, 0, &forged, "");
+
+    let run = world.run(&with_release_name(&ABANDON)).assert_exit(1);
+    assert!(!rolls_back(&run) && run.stderr.contains("ClusterRoleBinding/forged"), "{run}");
+
+    world.run(&SWITCH).assert_exit(64);
+    world.run(&with_release_name(&SWITCH)).assert_exit(0);
+    assert_settled_on(&world, Chart::Builtin);
+}
+
 #[test]
 fn a_forbidden_read_leaves_the_new_brokers_running() {
     let world = on_bitnami();

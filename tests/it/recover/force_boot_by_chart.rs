@@ -84,8 +84,17 @@ fn never_deploys_objects_from_forged_values() {
     let world = stopped_on_chart("bitnami");
     let binding = "{kind: RoleBindingList, items: [{roleRef: {kind: Role, name: admin}}]}";
     let forged = format!("{}\n---\n{binding}\n", manifest(&world));
-    renders(&world, &forged, &forged);
-    assert_forced_without_helm(&world, "has roles, bindings or other privileges");
+    let hook = json!({"events": ["pre-upgrade"], "manifest": "{kind: Job, metadata: {name: a}}"});
+    let with_hook = json!({"manifest": manifest(&world), "hooks": [hook]});
+
+    // Only the stored values make the chart render these.
+    for revision in [json!({"manifest": forged}), with_hook] {
+        let world = world.copy();
+        set_deployed_values(&world, &json!({"name": "innocent"}));
+        renders(&world, revision["manifest"].as_str().unwrap(), &manifest(&world));
+        world.respond("helm upgrade *--dry-run*innocent*", 0, &revision.to_string(), "");
+        assert_forced_without_helm(&world, "has roles, bindings or other privileges");
+    }
 }
 
 #[test]

@@ -224,6 +224,50 @@ fn a_plan_names_what_a_forged_helm_record_would_have_deleted() {
     assert!(run.stdout.contains("May delete an object outside the namespace"), "{run}");
 }
 
+#[test]
+fn a_forged_helm_record_needs_the_release_name() {
+    let binding = "kind: ClusterRoleBinding\nmetadata: {name: forged}\n";
+    let as_hook = json!([{
+        "events": ["pre-delete"],
+        "manifest": binding.replace("forged", "forged, annotations: {}"),
+    }]);
+
+    // mqctl clears a pending release with a rollback or an uninstall.
+    for (status, command, record) in [
+        ("pending-upgrade", "upgrade", json!({"version": 2, "manifest": binding})),
+        ("pending-upgrade", "abandon", json!({"version": 2, "manifest": binding})),
+        ("pending-upgrade", "upgrade", json!("unreadable")),
+        ("uninstalling", "install", json!({"version": 2, "hooks": as_hook})),
+        ("deployed", "delete", json!({"version": 2, "hooks": as_hook})),
+    ] {
+        let world = with_next_manifest(DEPLOYED_MANIFEST);
+        world.object("release", &objects::release(status, "2"));
+        world.object("status", &record);
+
+        let run = world.run(&[command, "prodmq", "--yes"]).assert_exit(64);
+        assert!(run.stderr.contains("goes beyond the profile"), "{run}");
+        run.assert_unchanged();
+        world.run(&[command, "prodmq", "--confirm", "prodmq"]).assert_exit(0);
+    }
+
+    let world = with_next_manifest(DEPLOYED_MANIFEST);
+    world.write("cluster/manifest", &format!("{DEPLOYED_MANIFEST}---\n{binding}"));
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(64).assert_unchanged();
+}
+
+#[test]
+fn a_hook_that_the_profile_renders_needs_no_release_name() {
+    let manifest = "kind: Job\nmetadata: {name: tidy, annotations: {}}\nspec: {parallelism: 1}\n";
+    let revision = |manifest: &str| json!({"version": 2, "hooks": [{"events": ["pre-delete"], "manifest": manifest}]});
+
+    for (stored, exit_code) in [(manifest, 0), (&manifest.replace('1', "2"), 64)] {
+        let world = World::installed();
+        world.object("next", &revision(manifest));
+        world.object("status", &revision(stored));
+        world.run(&["delete", "prodmq", "--yes"]).assert_exit(exit_code);
+    }
+}
+
 /// The values refer to the password. Returns the pattern of a dry run that is given the real one.
 fn with_password_in_values(world: &World) -> String {
     with_chart_copy(world, "{podAnnotations: {a: (mqctl-secret password)}}");

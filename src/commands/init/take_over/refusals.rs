@@ -5,12 +5,13 @@ use serde_json::Value;
 use crate::chart::EmbeddedChart;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::helm::{HelmRelease, review};
+use crate::helm::HelmRelease;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::ownership;
+use crate::live::stored_revision;
 use crate::text::{Command, Text, mqctl, printable};
 
 /// The error for a missing Helm release. If the brokers exist but were deployed some other way, it
@@ -153,7 +154,7 @@ pub(super) fn missing_stateful_set(
 }
 
 fn rollback_hint(tools: &Tools, target: &Target, revision: u64, comment: &str) -> Text {
-    match review::check_rollback(tools, target, revision) {
+    match stored_revision::check_rollback(tools, target, revision) {
         Ok(()) => {
             target.helm(&["rollback", &target.release, &revision.to_string()]).comment(comment)
         }

@@ -19,7 +19,6 @@ use crate::diagnosis::outage::evidence::read_brokers::{
 };
 use crate::diagnosis::outage::evidence::{long_log, unread};
 use crate::diagnosis::symptoms;
-use crate::helm::review;
 use crate::kube::kubectl;
 use crate::kube::objects::pod::{Pod, PodSpec};
 use crate::kube::objects::{self, Event};
@@ -35,6 +34,7 @@ use crate::live::redactor::Redactor;
 use crate::live::references::{self, MissingReference, Planned};
 use crate::live::state::helm_records::{self, HelmRecords};
 use crate::live::state::{BrokerPod, ClusterState, Existence, PodState};
+use crate::live::stored_revision;
 use crate::live::{journal, nodes};
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
@@ -151,7 +151,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
 
     // This comes last, because the fixes depend on everything else.
     for revision in rules::proposed_rollbacks(&snapshot) {
-        let check = || review::check_rollback(&context.tools, target, revision.into());
+        let check = || stored_revision::check_rollback(&context.tools, target, revision.into());
         snapshot.rollback_reviews.insert(revision, context.tools.local.unrecorded(check));
     }
     Ok(snapshot)

@@ -15,7 +15,7 @@ use crate::diagnosis::doctor::snapshot::last_change::ChangeHistory;
 use crate::diagnosis::finding::fix::{Action, Alternative, Impact};
 use crate::diagnosis::finding::{Finding, Fix, Risk};
 use crate::error::code::ErrorCode;
-use crate::helm::review::{UNREVIEWED, warn_against_rollback};
+use crate::live::stored_revision::{Concern, warn_against_rollback};
 use crate::rabbitmq::versions::Series;
 
 /// Problems that a bad change can cause and that undoing it resolves, unlike damaged data, say.
@@ -152,7 +152,7 @@ pub(crate) fn withhold_unsafe(snapshot: &Snapshot, fix: &mut Fix) {
 fn objection(snapshot: &Snapshot, fix: &Fix) -> Option<String> {
     revisions(fix).find_map(|revision| match snapshot.rollback_reviews.get(&revision) {
         Some(review) => review.clone().err(),
-        None => Some(warn_against_rollback(revision.into(), UNREVIEWED)),
+        None => Some(warn_against_rollback(revision.into(), &Concern::Unreadable.to_string())),
     })
 }
 
