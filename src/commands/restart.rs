@@ -15,6 +15,9 @@ use crate::operations::lifecycle::{self, restart};
 /// one wouldn't, or 69 if it can't tell. Classic queues are unavailable while their broker
 /// restarts, and with only one or two brokers, all queues are.
 ///
+/// A new pod picks up any edit to its ConfigMaps and Secrets. If a broker then serves worse than
+/// before, mqctl stops there and exits with 78.
+///
 /// After each broker, mqctl waits up to a minute (`timeouts.reconnect`) for applications to
 /// reconnect. If some don't, it lists them, asks whether to continue (in a terminal), and exits
 /// with 5. If interrupted, rerun the command to resume.

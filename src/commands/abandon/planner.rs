@@ -12,7 +12,7 @@ use crate::live::Live;
 use crate::live::journal::{Journal, Problem};
 use crate::live::refusals::refusal;
 use crate::live::state::Baseline;
-use crate::operations::brokers::{roll, start, statefulset};
+use crate::operations::brokers::{start, statefulset, stuck_pods};
 use crate::operations::lifecycle::stop;
 use crate::operations::{pending_release, rollback};
 use crate::profile::Release;
@@ -235,7 +235,7 @@ fn bring_back_stopped_brokers(live: &Live, statuses: &[(String, BrokerStatus)]) 
         };
 
         let pods = vec![pod.clone()];
-        step = roll::delete_stuck_pods(live, step, &pods);
+        step = stuck_pods::delete(live, step, &pods);
         if !is_member {
             let join = membership::join(&peer.node).op(target, pod);
             step = step.wait(Condition::Booted(pods.clone())).repeat(join);

@@ -51,7 +51,7 @@ pub(super) struct MajorityGuard {
     /// can judge the queues.
     may_be_booting: bool,
     /// Whether to warn about streams that get a new leader. Some plans do that themselves.
-    pub(super) warns: bool,
+    warns: bool,
 }
 
 impl MajorityGuard {
@@ -127,6 +127,15 @@ pub(crate) fn require_intact(live: &Live, pods: &[&str]) -> Arc<dyn Guard> {
     Arc::new(MajorityGuard::new(live, pods, SmallQueues::Pause, true))
 }
 
+/// The guard for a restart. If it `is_resumed`, the broker that went last may still be booting.
+pub(super) fn require_spare_broker(live: &Live, pods: &[&str], is_resumed: bool) -> Arc<dyn Guard> {
+    // With fewer than three brokers every restart interrupts the queues, so a refusal would protect
+    // nothing.
+    let small_queues = if live.size() >= 3 { SmallQueues::Refuse } else { SmallQueues::Pause };
+    let guard = MajorityGuard::new(live, pods, small_queues, is_resumed);
+    Arc::new(MajorityGuard { warns: true, ..guard })
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Patience {
     /// Fails rather than cost a queue its majority.
@@ -149,8 +158,7 @@ pub(super) fn wait(
     let target = &run.plan.target;
     if patience == Patience::Full {
         wait::until_succeeds(run, membership::await_safe_to_stop(size).op(target, pod).command())?;
-        return WaitForMajorities { pod: pod.to_owned(), small_queues: SmallQueues::Pause }
-            .run(run);
+        return WaitForMajorities(pod.to_owned()).run(run);
     }
 
     let list_queues = queues::list(target, pod);
@@ -183,7 +191,7 @@ pub(super) fn wait_until_safe_to_stop(
 
     // The first wait covers the metadata store and the stream coordinator, which are not queues.
     step.repeat(membership::await_safe_to_stop(size).op(&guard.release.target, pod))
-        .action(WaitForMajorities { pod: pod.to_owned(), small_queues: guard.small_queues })
+        .action(WaitForMajorities(pod.to_owned()))
 }
 
 /// Waits until all brokers are running and every queue has a majority without the broker in this
@@ -191,10 +199,7 @@ pub(super) fn wait_until_safe_to_stop(
 ///
 /// Fails if it times out while a queue still needs the broker or the queues can't be listed.
 #[derive(Debug)]
-struct WaitForMajorities {
-    pod: String,
-    small_queues: SmallQueues,
-}
+struct WaitForMajorities(String);
 
 impl Task for WaitForMajorities {
     fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
@@ -202,13 +207,13 @@ impl Task for WaitForMajorities {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let pod = &self.pod;
+        let Self(pod) = self;
         let list_queues = queues::list(&run.plan.target, pod);
 
         let mut last_obstacle = None;
         wait::poll(run, run.plan.short_timeout(LIMIT), || {
             last_obstacle = match queues::read(&run.run(&list_queues)?) {
-                Ok(cluster) => obstacle(&cluster, pod, self.small_queues),
+                Ok(cluster) => obstacle(&cluster, pod, SmallQueues::Pause),
                 Err(reason) => Some(format!("could not list the queues on `{pod}`: {reason}")),
             };
             Ok(Some(last_obstacle.is_none()))

@@ -5,7 +5,7 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use super::kubectl::{self, Grace};
-use super::{guards, roll};
+use super::{guards, stuck_pods};
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::{Condition, Step, Task, wait};
@@ -65,7 +65,7 @@ pub(crate) fn drop_saved_copy(live: &Live, step: Step) -> Step {
 /// Adds the actions that replace the StatefulSet during a recovery. The `stuck` pods are deleted in
 /// between, so that they come back from the new one.
 pub(crate) fn recreate(live: &Live, step: Step, stuck: &[String], manifest: &Value) -> Step {
-    let step = roll::delete_stuck_pods(live, remove(live, step), stuck);
+    let step = stuck_pods::delete(live, remove(live, step), stuck);
     apply(live, step, manifest)
 }
 

@@ -13,7 +13,7 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::journal::DeployOptions;
 use crate::live::state::PodState;
-use crate::operations::brokers::roll;
+use crate::operations::brokers::stuck_pods;
 use crate::rabbitmq::membership::settle_khepri_migration;
 use crate::text::mqctl;
 
@@ -41,8 +41,7 @@ pub(super) fn settle(request: &ChangeRequest<'_>, next: &NextRevision) -> Option
     let crashed: Vec<String> = crashed.map(|pod| pod.name.clone()).collect();
     let detail = "finishes it if its copy is complete, and otherwise undoes it";
     let step = Step::changes(Verb::REPAIR, "the move to Khepri", detail).try_run(settle.clone());
-    let step =
-        roll::delete_stuck_pods(state, step, &crashed).wait(Condition::AllReady).repeat(settle);
+    let step = stuck_pods::delete(state, step, &crashed).wait(Condition::AllReady).repeat(settle);
 
     Some(Plan {
         summary: "Repair the interrupted move to Khepri, then upgrade in a second plan".to_owned(),

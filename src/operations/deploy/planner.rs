@@ -29,7 +29,7 @@ use crate::live::preview::{UpgradePreview, render};
 use crate::live::state::BrokerSet;
 use crate::operations::brokers::login::log_in_and_prefetch;
 use crate::operations::brokers::rollout::Rollout;
-use crate::operations::brokers::{guards, ordered_start, roll, start};
+use crate::operations::brokers::{guards, ordered_start, start, stuck_pods};
 use crate::operations::credentials::{certificate, store};
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::profile_file::about;
@@ -576,7 +576,7 @@ fn recreate_stuck_pods(change: &ReleaseChange<'_>, rollout: Option<&Rollout>) ->
         Step::changes(Verb::RECREATE, plurals::count(pods.len(), "stuck pod"), pods.join(", "));
     Some(match rollout {
         Some(rollout) => rollout.recreate_stuck_pods(change.state, step, &pods),
-        None => roll::delete_stuck_pods(change.state, step, &pods),
+        None => stuck_pods::delete(change.state, step, &pods),
     })
 }
 

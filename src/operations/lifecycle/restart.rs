@@ -3,29 +3,38 @@
 use std::time::Duration;
 
 use crate::engine::report::ready_line;
-use crate::engine::{Condition, Plan, Step, Verb};
+use crate::engine::{Plan, Step, Verb};
 use crate::error::Failure;
+use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::Operation;
-use crate::live::refusals::require_running_set;
-use crate::live::state::{BrokerPod, PodState};
+use crate::live::refusals::{refusal, require_running_set};
+use crate::live::state::BrokerPod;
 use crate::operations::brokers::login::log_in;
-use crate::operations::brokers::roll::Roll;
-use crate::operations::brokers::start::{brokers_ready, withdraw_announcement};
+use crate::operations::brokers::rollout;
+use crate::operations::brokers::start::withdraw_announcement;
 use crate::profile::Release;
-use crate::text::plurals;
+use crate::text::{mqctl, plurals};
 
 /// Plans a restart, or the rest of an interrupted one.
 ///
 /// # Errors
-/// The release isn't running, or its data isn't on volumes.
+/// The release isn't running, has an unfinished change, or keeps its data outside of volumes.
 pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     let release = live.release();
-    let Release { target, names, .. } = release;
-    require_running_set(release, live)?;
+    let Release { profile, target, names } = release;
+    let set = require_running_set(release, live)?;
+    if let Some(pod) = live.pods.iter().find(|pod| set.is_newer_than(pod)) {
+        let message = format!(
+            "the StatefulSet has a change that hasn't reached `{}`, and a restart would apply it",
+            pod.name
+        );
+        return Err(
+            refusal(ErrorCode::ConfNotRolled, &message).hint(mqctl!["doctor", profile.name])
+        );
+    }
 
-    // After an interruption, only the pods from before the restart are left to do.
     let recorded = match &live.journal.operation {
         Some(Operation::Restart { old_pods }) => Some(old_pods),
         _ => None,
@@ -34,22 +43,26 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     let mut pending: Vec<&BrokerPod> =
         live.pods.iter().rev().filter(|pod| names.pods.contains(&pod.name)).collect();
     if let Some(uids) = recorded {
-        pending.retain(|pod| uids.contains(&pod.uid) && pod.state != PodState::Terminating);
+        // Besides the pods that it hasn't reached, an earlier run may have left some that have to
+        // read a corrected configuration.
+        pending.retain(|pod| {
+            uids.contains(&pod.uid)
+                || live.journal.outdated_pods.contains(&pod.uid)
+                || pod.fails_to_start()
+        });
     }
 
     let pods: Vec<&str> = pending.iter().map(|pod| pod.name.as_str()).collect();
-    let roll = Roll::new(live, &pods, resumes)?;
-    let detail = match live.size() {
-        1 => "",
-        2 => "once all brokers and queue members are running",
-        _ => "once every queue has a majority without it",
+    let detail = "each must serve as well as before";
+    let step = match pods[..] {
+        [] => Step::changes(Verb::FINISH, "the restart", ""),
+        [pod] => Step::changes(Verb::RESTART, pod, ""),
+        _ => Step::changes(Verb::RESTART, "the brokers", format!("{}: {detail}", pods.join(", "))),
     };
 
     let mut steps = Vec::from_iter(withdraw_announcement(live));
-    steps.push(if resumes { wait_for_all(live) } else { record(target, &pending) });
-    for pod in pods {
-        steps.push(roll.restart(pod, detail, Condition::Ready(names.pods.clone())));
-    }
+    steps.push(record(target, &pending, resumes));
+    steps.push(rollout::restart(live, step, &pods, resumes)?);
     steps.push(log_in(release));
 
     let action = if resumes { "Finish restarting" } else { "Restart" };
@@ -61,16 +74,15 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     })
 }
 
-fn record(target: &Target, pods: &[&BrokerPod]) -> Step {
+fn record(target: &Target, pods: &[&BrokerPod], resumes: bool) -> Step {
     let restart = Operation::Restart { old_pods: pods.iter().map(|pod| pod.uid.clone()).collect() };
 
     Step::changes(Verb::RECORD, "the restart", "in the journal, so that it can be resumed")
-        .record(target, move |journal| journal.operation = Some(restart.clone()))
-        .internal()
-}
+        .record(target, move |journal| {
+            journal.operation = Some(restart.clone());
 
-fn wait_for_all(live: &Live) -> Step {
-    Step::reads(Verb::WAIT_FOR, plurals::count(live.size(), "broker"), "")
-        .done(brokers_ready(live.size()))
-        .wait(Condition::Ready(live.names().pods.clone()))
+            // A failed deploy may have left its measurements behind.
+            journal.rollout.take_if(|_| !resumes);
+        })
+        .internal()
 }

@@ -18,7 +18,7 @@ use crate::kube::{kubectl, recovery};
 use crate::live::Live;
 use crate::live::journal::recovery::CutOffBroker;
 use crate::live::state::{BrokerPod, ClusterState, PodState};
-use crate::operations::brokers::{roll, statefulset};
+use crate::operations::brokers::{statefulset, stuck_pods};
 use crate::profile::Release;
 use crate::rabbitmq::pod_of;
 use crate::system::timestamp::Timestamp;
@@ -138,7 +138,7 @@ impl Recovery<'_> {
         if !is_set_usable {
             step = statefulset::remove(self.state, step);
         }
-        step = roll::delete_stuck_pods(self.state, step, &self.stuck_survivors());
+        step = stuck_pods::delete(self.state, step, &self.stuck_survivors());
         if !is_set_usable {
             step = statefulset::apply(self.state, step, &self.with_gate());
         }
@@ -167,7 +167,7 @@ impl Recovery<'_> {
     }
 
     pub(super) fn delete_lost_pod(&self, step: Step, pod: &str) -> Step {
-        roll::give_up_pod(self.state, step, pod, self.is_beyond_reach(pod))
+        stuck_pods::give_up(self.state, step, pod, self.is_beyond_reach(pod))
     }
 
     /// Whether the pod is on a node where not even a helper pod would run.

@@ -12,7 +12,7 @@ use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::{kubectl, recovery};
 use crate::live::state::PodState;
-use crate::operations::brokers::{roll, start, statefulset};
+use crate::operations::brokers::{start, statefulset, stuck_pods};
 use crate::profile::Release;
 use crate::system::process::StdinPart;
 use crate::text::{Command, Text, mqctl, text};
@@ -83,7 +83,7 @@ impl Recovery<'_> {
                 "until forgotten, by temporarily deleting the StatefulSet",
             );
             let step = statefulset::remove(self.state, step);
-            return roll::delete_stuck_pods(self.state, self.delete_separate_volumes(step), &lost);
+            return stuck_pods::delete(self.state, self.delete_separate_volumes(step), &lost);
         }
 
         let step = Step::changes(Verb::HOLD_BACK, names, "until forgotten by the cluster")
@@ -92,7 +92,7 @@ impl Recovery<'_> {
 
         let past_the_gate =
             self.pods_where(|pod| lost.contains(&pod.name) && pod.state != PodState::HeldBack);
-        roll::delete_stuck_pods(self.state, step, &past_the_gate)
+        stuck_pods::delete(self.state, step, &past_the_gate)
     }
 
     /// The pods that are held back, sorted by ordinal.
@@ -157,7 +157,7 @@ impl Recovery<'_> {
             let starts_first = self.details.first.contains(&pod.name);
             pod.needs_recreation() || (pod.state != PodState::HeldBack && !starts_first)
         });
-        let step = roll::delete_stuck_pods(self.state, step, &recreated);
+        let step = stuck_pods::delete(self.state, step, &recreated);
 
         let replicas = self.state.size();
         if self.state.stateful_set.as_ref().is_some_and(|set| set.replicas < replicas) {

@@ -8,7 +8,7 @@ use crate::diagnosis::outage::evidence::damage::repair_loss;
 use crate::engine::{Danger, Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::recovery;
-use crate::operations::brokers::roll;
+use crate::operations::brokers::stuck_pods;
 
 impl Recovery<'_> {
     /// These steps must run before the wait for the affected brokers, which can't start without
@@ -31,7 +31,7 @@ impl Recovery<'_> {
 
         // New pods start immediately, whereas the old ones would sit out their back-off.
         pods.retain(|pod| self.details.first.contains(pod));
-        let last = steps.pop().map(|step| roll::delete_stuck_pods(self.state, step, &pods));
+        let last = steps.pop().map(|step| stuck_pods::delete(self.state, step, &pods));
         steps.extend(last);
         Ok(steps)
     }

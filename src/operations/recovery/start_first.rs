@@ -11,7 +11,7 @@ use crate::error::Failure;
 use crate::helm;
 use crate::kube::{kubectl, recovery};
 use crate::live::state::pod::FORCE_BOOT_MARKER;
-use crate::operations::brokers::{guards, roll, statefulset};
+use crate::operations::brokers::{guards, statefulset, stuck_pods};
 use crate::rabbitmq::membership;
 
 const ENTRY_POINT: &str = include_str!("entry_point.sh");
@@ -135,7 +135,7 @@ impl Recovery<'_> {
             step = step.run(recovery::update_on_delete(self.target, set));
         }
         let step = statefulset::apply(self.state, step, &self.statefulset_with_force_boot()?);
-        Ok(roll::delete_stuck_pods(self.state, step, &[pod.to_owned()])
+        Ok(stuck_pods::delete(self.state, step, &[pod.to_owned()])
             .done(format!("{pod} is starting with force boot enabled")))
     }
 
@@ -173,7 +173,7 @@ impl Recovery<'_> {
             Step::destroys(Danger::MayLoseData, Verb::ENABLE, "force boot in the chart", detail)
                 .run(recovery::own_ordinals_field(self.target, &self.names.stateful_set, start));
         let step = self.add_revision(step, Some(self.details.first.len()));
-        roll::delete_stuck_pods(self.state, step, &[pod.to_owned()])
+        stuck_pods::delete(self.state, step, &[pod.to_owned()])
             .done(format!("{pod} is starting with the chart's force boot enabled"))
     }
 

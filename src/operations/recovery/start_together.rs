@@ -11,7 +11,7 @@ use crate::engine::{Step, Verb};
 use crate::kube::objects::pod::PodSpec;
 use crate::live::state::{BrokerPod, PodState};
 use crate::operations::brokers::missing_pods::{self, CreateMissingPods};
-use crate::operations::brokers::{roll, start};
+use crate::operations::brokers::{start, stuck_pods};
 use crate::rabbitmq::membership;
 
 /// Whether all brokers can start together without a change to their ordered StatefulSet.
@@ -122,7 +122,7 @@ impl Recovery<'_> {
 
         let list = pods.join(", ");
         let step = Step::changes(Verb::RECREATE, list, "starts RabbitMQ again; volumes are kept");
-        Some(roll::delete_stuck_pods(self.state, step, &pods))
+        Some(stuck_pods::delete(self.state, step, &pods))
     }
 
     fn needs_restart(&self, pod: &str) -> bool {

@@ -26,20 +26,72 @@ fn restarts_the_highest_ordinal_first() {
     $ mqctl restart prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     Restart 3 brokers
 
-      ~  Restart prodmq-2  once every queue has a majority without it
-      ~  Restart prodmq-1  once every queue has a majority without it
-      ~  Restart prodmq-0  once every queue has a majority without it
+      ~  Restart the brokers  prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 
       Restarts   3 brokers, one at a time
       Clients    None are connected
       Messages   No message loss is expected
 
-    Use -v to see all 5 steps.
+    Use -v to see all 3 steps.
     ");
     world.run(&["restart", "prodmq"]).assert_exit(64).assert_unchanged();
     let run = world.run(&["restart", "prodmq", "--yes", "-o", "json"]).assert_exit(0);
     assert_eq!(run.json()["command"], "restart");
     assert_eq!(deleted_pods(&run), ["prodmq-2", "prodmq-1", "prodmq-0"]);
+}
+
+#[test]
+fn a_harmful_edit_stops_at_its_first_broker_until_it_is_undone() {
+    let world = with_queues(World::installed());
+    let disk = json!({"bytes": 7_u64 << 30, "limit": 100_u64 << 30, "hasAlarm": true});
+    world.object("service-level.prodmq-2", &json!({"disk": disk}));
+
+    let run = world.run(&RESTART).assert_exit(78);
+    assert_eq!(deleted_pods(&run), ["prodmq-2"]);
+    assert_snapshot!(&run.stderr[run.stderr.find("error:").unwrap()..], @"
+    error: could not restart the brokers: `prodmq-2` restarted, but now blocks all publishers
+      disk alarm: 7.0Gi is free, and the new limit is 100.0Gi (was 1.0Gi)
+    mqctl stopped here, because a restart has no revision to go back to. The broker may have picked up an edit to a ConfigMap or Secret
+    hint: undo that edit, then run the same command again
+    see: mqctl explain DISK-ALARM
+    Steps not run: Test the login
+    ");
+
+    // A scheduler's retry must not take the harmed broker for the new normal.
+    assert_eq!(deleted_pods(&world.run(&RESTART).assert_exit(78)), ["prodmq-2"]);
+
+    world.object("service-level.prodmq-2", &json!({}));
+    let run = world.run(&RESTART).assert_exit(0);
+    assert_eq!(deleted_pods(&run), ["prodmq-2", "prodmq-1", "prodmq-0"]);
+    assert_eq!(run.changing_verbs(), ["delete"; 3]);
+    assert!(world.journal()["rollout"].is_null());
+}
+
+#[test]
+fn never_applies_a_pending_template() {
+    let world = with_queues(World::installed());
+    let mut set = objects::stateful_set(3, "d");
+    set["status"]["updateRevision"] = "new".into();
+    world.object("statefulset.prodmq", &set);
+    let mut pod = objects::pod("prodmq-0", &objects::running(true));
+    pod["metadata"]["labels"]["controller-revision-hash"] = "old".into();
+    world.object("pod.prodmq-0", &pod);
+
+    let run = world.run(&RESTART).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("a restart would apply it"), "{run}");
+}
+
+#[test]
+fn closing_a_listener_takes_the_release_name() {
+    let world = with_queues(World::installed());
+    for pod in PODS {
+        world.object(&format!("service-level.{pod}"), &json!({"listeners": []}));
+    }
+
+    let run = world.run(&RESTART).assert_exit(78);
+    assert!(run.stderr.contains("run the same command with --confirm prodmq"), "{run}");
+    world.run(&["restart", "prodmq", "--yes", "--confirm", "prodmq"]).assert_exit(0);
 }
 
 #[test]

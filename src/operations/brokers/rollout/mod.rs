@@ -1,18 +1,20 @@
-//! Brings a new revision to the brokers one at a time, and checks that each serves as well as it
-//! did before.
+//! Restarts the brokers one at a time, and checks that each serves as well as it did before.
 //!
-//! Kubernetes would move on as soon as a port is open. So mqctl pauses the StatefulSet before Helm
-//! runs, and lets it replace one pod at a time. The pause is a patch on the live object, which Helm
-//! neither stores nor undoes.
+//! With a new revision, Kubernetes would move on as soon as a port is open. So mqctl pauses the
+//! StatefulSet before Helm runs, and lets it replace one pod at a time. The pause is a patch on the
+//! live object, which Helm neither stores nor undoes.
 
 use anyhow::Result;
 
+use super::guards::{self, ReferenceGuard};
 use super::kubectl::{self, Grace, Pace};
-use super::{guards, old_mounts, roll};
+use super::{majorities, old_mounts, stuck_pods};
 use crate::chart::ResourceNames;
+use crate::diagnosis::forecast::drift;
 use crate::engine::execution::Execution;
 use crate::engine::regression::{self, Intended};
 use crate::engine::{Action, Step, Task, wait};
+use crate::error::Failure;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::PodState;
@@ -39,6 +41,9 @@ pub(crate) enum Direction {
     Forward,
     /// Starts with the broker that changed last, and judges none.
     Back,
+    /// There's no new revision. mqctl deletes the pods that the journal's restart lists, and leaves
+    /// the StatefulSet alone.
+    InPlace,
 }
 
 impl Rollout {
@@ -59,7 +64,7 @@ impl Rollout {
 
     /// Adds the actions that recreate pods right away, from the newest template.
     pub(crate) fn recreate_stuck_pods(&self, live: &Live, step: Step, pods: &[String]) -> Step {
-        roll::delete_stuck_pods(live, self.set_pace(step, Pace::OnDelete), pods)
+        stuck_pods::delete(live, self.set_pace(step, Pace::OnDelete), pods)
     }
 
     /// Adds the actions that replace all outdated pods, and then end the pause.
@@ -76,6 +81,36 @@ impl Rollout {
     fn set_pace(&self, step: Step, pace: Pace) -> Step {
         if self.is_paced { step.action(pace) } else { step }
     }
+}
+
+/// Adds the actions that restart these pods without changing anything else. They are judged too,
+/// because a new pod picks up any edit to its ConfigMaps and Secrets.
+///
+/// # Errors
+/// The brokers would come back without their data (exit code 78).
+pub(crate) fn restart(
+    live: &Live,
+    mut step: Step,
+    pods: &[&str],
+    is_resumed: bool,
+) -> Result<Step, Failure> {
+    guards::require_persistent_data(live, "a restart")?;
+    step.guards.push(ReferenceGuard::new(live));
+
+    // A broker that the last run harmed may not rejoin until it has restarted again.
+    let is_repair = is_resumed && !drift::awaiting_restart(live).is_empty();
+    if !is_repair {
+        step.guards.push(majorities::require_spare_broker(live, pods, is_resumed));
+    }
+
+    let rollout = Rollout {
+        release: live.release().clone(),
+        is_paced: false,
+        announced: pods.iter().map(|&pod| pod.to_owned()).collect(),
+        was_degraded: false,
+        direction: Direction::InPlace,
+    };
+    Ok(rollout.measure(step, Intended::default()).action(rollout))
 }
 
 /// Returns the action that leaves the rest of a paused rollout to Kubernetes.

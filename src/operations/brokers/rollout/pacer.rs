@@ -2,17 +2,19 @@
 //! rollout, resumes one and reverses one.
 
 use anyhow::{Error, Result};
+use strum::VariantArray;
 
 use super::{Direction, Rollout};
 use crate::engine::execution::Execution;
-use crate::engine::regression::Judge;
+use crate::engine::regression::{Intended, Judge, Regression};
 use crate::engine::roll_call::{self, CheckApplications};
 use crate::engine::{Condition, Task, wait};
 use crate::error::{ErrorKind, Failure, kind_of};
-use crate::live::journal::RolloutInProgress;
+use crate::live::journal::{Operation, RolloutInProgress};
 use crate::live::state::{BrokerPod, BrokerSet, PodState};
 use crate::operations::brokers::kubectl::{self, Grace, Pace};
 use crate::operations::brokers::majorities::{self, Patience};
+use crate::rabbitmq::service_level::Restriction;
 
 pub(super) fn run(rollout: &Rollout, run: &mut Execution<'_>) -> Result<()> {
     let journal = run.journal();
@@ -30,7 +32,19 @@ pub(super) fn run(rollout: &Rollout, run: &mut Execution<'_>) -> Result<()> {
         lacks_broker: false,
     };
 
-    if rollout.is_paced {
+    if let Some(Operation::Restart { old_pods }) = journal.operation {
+        pacer.reconfigured.extend(old_pods);
+
+        // mqctl hasn't seen the edits that a restart picks up, so any restriction may be intended.
+        // This isn't stored, or it would carry over to an upgrade.
+        pacer.record.intended.merge(&Intended {
+            planned: Restriction::VARIANTS.iter().copied().collect(),
+            has_release_name: pacer.has_release_name(run),
+            ..Intended::default()
+        });
+    }
+
+    if rollout.is_paced || rollout.direction == Direction::InPlace {
         pacer.recreate_broken_pods(run)?;
     } else {
         pacer.wait_for_kubernetes(run)?;
@@ -126,7 +140,7 @@ impl Pacer<'_> {
             self.record.before.values().any(|it| it.memory.has_alarm || it.disk.has_alarm);
         let costs_quorum = ready == self.pods.len() / 2 + 1 && !has_alarm;
 
-        if costs_quorum && run.context.globals.confirm.as_ref() != Some(name) {
+        if costs_quorum && !self.has_release_name(run) {
             let hint = format!(
                 "to restart the others anyway and interrupt all queues, add --confirm {name}"
             );
@@ -144,7 +158,7 @@ impl Pacer<'_> {
     fn next(&self) -> Option<BrokerPod> {
         let unready = self.pending().find(|pod| pod.state != PodState::Ready);
         let in_turn = match self.rollout.direction {
-            Direction::Forward => self.pending().last(),
+            Direction::Forward | Direction::InPlace => self.pending().last(),
             Direction::Back => self.pending().min_by_key(|pod| !self.has_old_template(pod)),
         };
         unready.or(in_turn).cloned()
@@ -192,7 +206,7 @@ impl Pacer<'_> {
         }
 
         // This may prompt the user, so it comes before the checks whose results must be fresh.
-        if self.rollout.direction == Direction::Forward {
+        if self.rollout.direction != Direction::Back {
             CheckApplications.run(run)?;
         }
 
@@ -201,6 +215,7 @@ impl Pacer<'_> {
             Direction::Forward => {
                 pod.revision.as_ref() != self.older_revision() && !self.record.is_untouched(pod)
             }
+            Direction::InPlace => !self.record.is_untouched(pod),
             Direction::Back => true,
         };
         let is_impaired = self.rollout.was_degraded
@@ -235,7 +250,7 @@ impl Pacer<'_> {
     /// Waits for a restarted broker, and fails if it serves worse than it did.
     fn check(&mut self, run: &mut Execution<'_>, pod: &str) -> Result<()> {
         // Many probes fail during an alarm, so the verdict can't wait for the pod to be ready.
-        if self.rollout.direction == Direction::Forward {
+        if self.rollout.direction != Direction::Back {
             wait::wait_for(run, &Condition::Booted(vec![pod.to_owned()]))?;
             self.require_no_regression(run, pod)?;
             self.passed.push(pod.to_owned());
@@ -254,19 +269,43 @@ impl Pacer<'_> {
             let was_fine = self.record.is_untouched(it) || self.passed.contains(&it.name);
             it.name != pod && it.is_running() && was_fine
         });
-        let Some(regression) = judge.find(run, pod, witness.map(|it| it.name.as_str()))? else {
-            return Ok(());
-        };
+        match judge.find(run, pod, witness.map(|it| it.name.as_str()))? {
+            Some(regression) => Err(self.stop_at(run, pod, regression)?.into()),
+            None => Ok(()),
+        }
+    }
 
+    /// Returns the failure that ends the rollout, with the way forward.
+    fn stop_at(
+        &self,
+        run: &mut Execution<'_>,
+        pod: &str,
+        regression: Regression,
+    ) -> Result<Failure> {
         let mut failure = regression.failure;
         run.report.way_to_insist = failure.hints.first().cloned();
+
         if regression.is_explained_by_load {
             failure.kind = ErrorKind::TimedOut;
             failure.message +=
                 "\nThe old limit would raise this alarm too, so a rollback won't help";
             failure.hints = vec!["once the alarm has cleared, run the same command again".into()];
+        } else if self.rollout.direction == Direction::InPlace {
+            failure.message += "\nmqctl stopped here, because a restart has no revision to go back \
+                to. The broker may have picked up an edit to a ConfigMap or Secret";
+            failure.hints.insert(0, "undo that edit, then run the same command again".into());
+
+            // This broker needs another restart to pick up the correction.
+            let (_, pods) = wait::observe(run, &[pod.to_owned()])?;
+            run.record(self.rollout.release.name(), &|journal| {
+                journal.outdated_pods.extend(pods.iter().map(|pod| pod.uid.clone()));
+            })?;
         }
-        Err(failure.into())
+        Ok(failure)
+    }
+
+    fn has_release_name(&self, run: &Execution<'_>) -> bool {
+        run.context.globals.confirm.as_ref() == Some(&self.rollout.release.target.release)
     }
 
     fn refresh(&mut self, run: &Execution<'_>) -> Result<()> {
