@@ -12,38 +12,45 @@ use super::chart_review;
 use super::execution::Execution;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::record::ReleaseRecord;
-use crate::helm::{self, record_secrets};
+use crate::helm::{self, HelmRelease};
 use crate::kube::kubectl;
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
+use crate::live::state::helm_records;
 use crate::system::clock;
 
-pub(super) fn run(run: &Execution<'_>, op: &Op, release: &str) -> Result<()> {
+/// `is_own` says whether the journal should count the new revision as mqctl's.
+pub(super) fn run(run: &mut Execution<'_>, op: &Op, release: &str, is_own: bool) -> Result<()> {
     let tools = &run.context.tools;
     let target = Target { release: release.to_owned(), ..run.plan.target.clone() };
 
     // Helm stamps a revision with this machine's time, which tells ours from anyone else's.
     let mut attempts = Vec::new();
+    let mut latest = None;
     tools.retrying(&target, &mut || {
-        if !attempts.is_empty() && settle(run, op, &target, &attempts)? == Progress::Complete {
-            return Ok(());
+        if attempts.is_empty() || settle(run, op, &target, &attempts)? == Progress::Incomplete {
+            chart_review::require_unchanged(run, op)?;
+
+            let began = clock::now();
+            let result = run.require(op.command());
+            attempts.push(began..=clock::now());
+            result?;
         }
 
-        chart_review::require_unchanged(run, op)?;
-
-        let began = clock::now();
-        let result = run.require(op.command());
-        attempts.push(began..=clock::now());
-        result?;
-
         // Helm exits with 0 even if it fails to record that it has finished.
-        let records = tools.read(&record_secrets::unfinished(&target)).permitted()?;
-        if !records.is_empty() && settle(run, op, &target, &attempts)? == Progress::Incomplete {
+        latest = helm_records::fetch_latest(run.context, &target)?;
+        if latest.as_ref().is_some_and(HelmRelease::pending) {
+            settle(run, op, &target, &attempts)?;
             let message = "Helm could not record the result in the cluster";
             return Err(Failure::new(ErrorKind::Unreachable, message).into());
         }
         Ok(())
-    })
+    })?;
+
+    match latest.filter(|it| is_own && it.deployed()).and_then(|it| it.revision.parse().ok()) {
+        Some(revision) => run.record(release, &|journal| journal.own_revision = Some(revision)),
+        None => Ok(()),
+    }
 }
 
 #[derive(PartialEq)]
@@ -79,7 +86,8 @@ fn settle(
         // Some objects may have changed, so Helm's history has to show it if no attempt succeeds.
         let secrets = run.read(&kubectl::get(target, &[record.to_string()])).require()?;
         if let Some(content) = secrets.first().and_then(ReleaseRecord::read) {
-            let patch = content.failure_patch("The connection to the cluster was lost");
+            let patch =
+                content.status_patch("failed", Some("The connection to the cluster was lost"));
             run.require(kubectl::patch_secret(target, &record.name, patch).command())?;
         }
     } else if own.pending() || matches!(op.effect(), Effect::RollsBack { .. }) {

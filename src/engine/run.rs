@@ -173,8 +173,8 @@ fn lacks_pod(run: &Execution<'_>, step: &Step) -> bool {
 
 pub(crate) fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
     match action {
-        Action::Do(op) => run_op(run, op),
-        Action::Deploy(deploy) => run_op(run, &deploy.op),
+        Action::Do(op) => run_op(run, op, true),
+        Action::Deploy(deploy) => run_op(run, &deploy.op, !deploy.passes_on_hotfix()),
         Action::Try(op) => run.run(op.command()).map(drop),
         Action::Repeat(op) => wait::until_succeeds(run, op.command()),
         Action::RepeatWhileBooting(op) => wait::until_accepted(run, op.command()),
@@ -191,9 +191,9 @@ pub(crate) fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()>
     }
 }
 
-fn run_op(run: &Execution<'_>, op: &Op) -> Result<()> {
+fn run_op(run: &mut Execution<'_>, op: &Op, is_own_revision: bool) -> Result<()> {
     match op.effect().helm_release() {
-        Some(release) => helm_change::run(run, op, release),
+        Some(release) => helm_change::run(run, op, release, is_own_revision),
         None => run.require(op.command()).map(drop),
     }
 }

@@ -45,6 +45,7 @@ error_codes! {
     FewerNodes = "FEWER-NODES",
     Username = "USERNAME",
     Locked = "LOCKED",
+    HelmFailed = "HELM-FAILED",
     HelmPending = "HELM-PENDING",
     RecordApi = "RECORD-API",
     HelmPasswords = "HELM-PASSWORDS",

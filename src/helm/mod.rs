@@ -76,6 +76,9 @@ pub struct HelmRelease {
     pub status: String,
     pub chart: String,
     pub updated: String,
+    /// Why the revision failed. Only its record has this, and it may quote the chart's objects.
+    #[serde(skip)]
+    pub reason: Option<String>,
 }
 
 impl HelmRelease {
@@ -106,6 +109,10 @@ impl HelmRelease {
 
     pub fn deployed(&self) -> bool {
         self.status == "deployed"
+    }
+
+    pub(crate) fn failed(&self) -> bool {
+        self.status == "failed"
     }
 }
 
@@ -221,6 +228,12 @@ pub fn history(target: &Target) -> CommandSpec {
 /// Helm fails, or its output is not JSON.
 pub fn read_history(reply: &CommandOutput) -> Result<Vec<Revision>> {
     parse_json("helm history", reply)
+}
+
+/// The newest revision that worked. A failed rollback leaves none marked as deployed.
+pub(crate) fn last_success(history: &[Revision]) -> Option<&Revision> {
+    let newest = |status: &str| history.iter().rfind(|revision| revision.status == status);
+    newest("deployed").or_else(|| newest("superseded"))
 }
 
 /// Reads a revision's user-supplied values, plus the chart defaults if `all` is set. Without
@@ -389,7 +402,8 @@ fn chart_failure(command: &str, reply: &CommandOutput) -> Failure {
     failure
 }
 
-/// Reads the latest revision's manifest.
+/// Reads the latest revision's manifest, which is what an uninstall or a rollback removes. To learn
+/// what's deployed, ask [`Deployed`](crate::live::deployed::Deployed).
 pub fn manifest(target: &Target) -> CommandSpec {
     call(target, &["get", "manifest", &target.release])
 }

@@ -82,7 +82,12 @@ impl ReleaseRecord {
             Err(_) => String::new(),
         };
 
+        // The API server goes on to quote the value, which may be an entire Secret.
+        let description = text(&self.release["info"]["description"]);
+        let reason = description.split(": Invalid value").next().map(str::to_owned);
+
         HelmRelease {
+            reason: reason.filter(|_| self.status() == "failed"),
             name: text(&self.release["name"]),
             revision: self.revision().to_string(),
             status: self.status().to_owned(),
@@ -91,12 +96,15 @@ impl ReleaseRecord {
         }
     }
 
-    /// The merge patch that marks this revision as failed, as Helm itself does when it can.
-    pub(crate) fn failure_patch(mut self, description: &str) -> StdinPart {
-        self.release["info"]["status"] = "failed".into();
-        self.release["info"]["description"] = description.into();
+    /// The merge patch that gives this revision another status, and optionally the reason for it.
+    pub(crate) fn status_patch(mut self, status: &str, description: Option<&str>) -> StdinPart {
+        self.release["info"]["status"] = status.into();
+        if let Some(description) = description {
+            self.release["info"]["description"] = description.into();
+        }
+
         let patch = json!({
-            "metadata": {"labels": {"status": "failed"}},
+            "metadata": {"labels": {"status": status}},
             "data": {"release": pack(&self.release)},
         });
         StdinPart::hidden("Helm release record", patch.to_string())
@@ -135,18 +143,19 @@ impl ReleaseRecord {
     fn edit_patch(self, edit: impl Fn(&mut Value)) -> StdinPart {
         let documents = self.manifest().split("\n---\n");
         let documents: Vec<String> = documents.map(|it| edit_document(it, &edit)).collect();
-        self.manifest_patch(&documents)
+        self.manifest_patch(&documents.join("\n---\n"))
     }
 
     /// The merge patch that adds these objects to the revision.
     pub(crate) fn add_objects_patch(self, objects: &[&Value]) -> StdinPart {
         let mut documents = vec![self.manifest().to_owned()];
         documents.extend(objects.iter().map(|object| format!("# Kept by mqctl\n{object}\n")));
-        self.manifest_patch(&documents)
+        self.manifest_patch(&documents.join("\n---\n"))
     }
 
-    fn manifest_patch(mut self, documents: &[String]) -> StdinPart {
-        self.release["manifest"] = documents.join("\n---\n").into();
+    /// The merge patch that replaces the revision's objects.
+    pub(crate) fn manifest_patch(mut self, manifest: &str) -> StdinPart {
+        self.release["manifest"] = manifest.into();
 
         let patch = json!({"data": {"release": pack(&self.release)}});
         StdinPart::hidden("Helm release record", patch.to_string())

@@ -14,12 +14,6 @@ pub(crate) fn current(target: &Target) -> Query {
     list(target).with_labels(&format!("{},status!=superseded", selector(target)))
 }
 
-/// Reads the records of operations that Helm hasn't finished.
-pub(crate) fn unfinished(target: &Target) -> Query {
-    let states = "pending-install,pending-upgrade,pending-rollback,uninstalling";
-    list(target).with_labels(&format!("{},status in ({states})", selector(target)))
-}
-
 fn selector(target: &Target) -> String {
     format!("owner=helm,name={}", target.release)
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use super::deployed::Deployed;
 use super::state::ClusterState;
 use crate::helm::manifest_diff::{FieldChange, changed_fields};
-use crate::helm::{self, HelmRelease};
 use crate::kube::kubectl;
 use crate::kube::objects::{self, ConfigMap};
 use crate::kube::target::Target;
@@ -26,11 +26,7 @@ pub(crate) struct ConfigEdits {
 pub(crate) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Option<ConfigEdits> {
     let mounts = state.pod_spec()?.config_map_uses();
     let used: BTreeSet<_> = mounts.iter().map(|it| format!("configmap/{}", it.secret)).collect();
-
-    // A failed or pending revision may never have reached the objects.
-    if used.is_empty() || !state.release.get().is_some_and(HelmRelease::deployed) {
-        return None;
-    }
+    let latest = state.release.get()?;
 
     let found = tools.read(&kubectl::get(target, &Vec::from_iter(used))).visible();
     let mut maps: Vec<ConfigMap> = objects::read_all(&found).ok()?;
@@ -39,7 +35,7 @@ pub(crate) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Opt
         return None;
     }
 
-    let manifest = helm::read_manifest(&tools.run(&helm::manifest(target)).ok()?).ok()?;
+    let manifest = Deployed::fetch(tools, target, Some(latest)).ok()?.manifest;
     let deployed = yaml::parse_documents(&manifest);
 
     let (mut names, mut fields) = (Vec::new(), Vec::new());

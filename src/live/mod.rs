@@ -11,6 +11,7 @@ pub mod client_path;
 pub(crate) mod config_edits;
 pub mod credentials;
 pub(crate) mod data_location;
+pub(crate) mod deployed;
 pub mod discovery;
 pub mod failed_read;
 pub mod install_options;

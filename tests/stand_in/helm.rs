@@ -19,7 +19,7 @@ const OBJECTS: [(&str, &str); 7] = [
 ];
 
 pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
-    let file_or = |file, default: &str| {
+    let file_or = |file: &str, default: &str| {
         Reply::success(cluster.text(file).unwrap_or_else(|| default.to_owned()))
     };
 
@@ -30,7 +30,9 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
                 cluster.text(&format!("release{}", second_release(call))).unwrap_or_default();
             Reply::success(format!("[{}]\n", release.trim_end()))
         }
-        ["get", ..] => file_or("manifest", ""),
+        ["get", "values", ..] => file_or(&of_revision(cluster, call, "values"), "null"),
+        ["get", ..] => file_or(&of_revision(cluster, call, "manifest"), ""),
+        ["history", ..] => history(cluster),
         ["status", ..] => file_or("status", r#"{"version":2}"#),
         ["search", ..] => Reply::success("[]\n"),
         ["pull", ..] => Reply::default(),
@@ -66,11 +68,43 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
                     cluster.write(&file, &object);
                 }
             }
+            let revision = call.words().get(2).and_then(|word| word.parse().ok());
+            let revision = revision.unwrap_or_else(|| latest_revision(cluster, "") - 1);
+            if let Some(manifest) = cluster.text(&format!("manifest.{revision}")) {
+                cluster.write("manifest", &manifest);
+            }
             cluster.change_json("release", |release| release["status"] = "deployed".into());
             Reply::default()
         }
         _ => return None,
     })
+}
+
+/// The file for the revision that the call names, such as `manifest.2`, or else the general one.
+fn of_revision(cluster: &Cluster, call: &Call, file: &str) -> String {
+    let flag = call.args.windows(2).find(|pair| pair[0] == "--revision");
+    let specific = flag.map(|pair| format!("{file}.{}", pair[1]));
+    specific.filter(|file| cluster.has(file)).unwrap_or_else(|| file.to_owned())
+}
+
+fn latest_revision(cluster: &Cluster, suffix: &str) -> u32 {
+    let release = cluster.json(&format!("release{suffix}")).unwrap_or_default();
+    release["revision"].as_str().map_or(0, |number| number.parse().unwrap())
+}
+
+/// Every revision before the latest has succeeded.
+fn history(cluster: &Cluster) -> Reply {
+    let release = cluster.json("release").unwrap_or_default();
+    let latest = latest_revision(cluster, "");
+    let entry = |revision: u32| {
+        let status = match latest - revision {
+            0 => release["status"].clone(),
+            1 if release["status"] != "deployed" => "deployed".into(),
+            _ => "superseded".into(),
+        };
+        json!({"revision": revision, "status": status, "chart": release["chart"]})
+    };
+    Reply::success((1..=latest).map(entry).collect::<Value>().to_string())
 }
 
 /// Stands in for the chart that prints its values. Only understands plain dotted keys in `--set`.
@@ -147,9 +181,15 @@ fn upgrade(cluster: &Cluster, call: &Call) -> Reply {
     let size = find(&values, &["size", "requestedSize"]).filter(is_number).unwrap_or("8Gi");
 
     let suffix = second_release(call);
-    let release = cluster.json(&format!("release{suffix}")).unwrap_or_default();
-    let revision =
-        release["revision"].as_str().map_or(0, |number| number.parse::<u32>().unwrap()) + 1;
+    let previous = latest_revision(cluster, suffix);
+    let revision = previous + 1;
+    if suffix.is_empty()
+        && let Some(next) = cluster.json("next")
+    {
+        cluster
+            .write(&format!("manifest.{previous}"), &cluster.text("manifest").unwrap_or_default());
+        cluster.write("manifest", next["manifest"].as_str().unwrap_or_default());
+    }
 
     for file in cluster.files_in(&format!("chart{suffix}"), "") {
         if file.starts_with("persistentvolumeclaim.") && cluster.has(&file) {

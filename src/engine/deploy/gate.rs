@@ -8,7 +8,7 @@ use std::mem::take;
 use anyhow::Result;
 
 use super::references::{self, PlanEffects};
-use super::{Deploy, ValuesSource, rendering};
+use super::{Deploy, ValuesSource, history, rendering};
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::lint;
@@ -16,12 +16,12 @@ use crate::engine::{Action, Danger, Loss, Plan, Step, chart_review};
 use crate::error::code::ErrorCode;
 use crate::helm::hooks::Operation;
 use crate::helm::manifest_diff::object_name;
-use crate::helm::privileges::Privilege;
+use crate::helm::privileges::{self, Privilege};
 use crate::helm::review::Review;
-use crate::helm::{self, privileges};
 use crate::kube::op::Effect;
 use crate::kube::{objects, permissions};
 use crate::live::data_location::Separation;
+use crate::live::deployed::Deployed;
 use crate::live::observe::permissions::{install_permissions, to_create};
 use crate::live::observe::require_helm_permissions;
 use crate::live::rendered::RenderedRelease;
@@ -37,8 +37,14 @@ pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStor
         return Ok(());
     }
 
-    let mut gate =
-        Gate { context, secrets, effects: PlanEffects::of(plan), uninstalled: Vec::new() };
+    let mut gate = Gate {
+        context,
+        secrets,
+        effects: PlanEffects::of(plan),
+        uninstalled: Vec::new(),
+        is_first_deploy: true,
+        has_found_hotfix: false,
+    };
     // An upgrade across versions deploys the same objects several times.
     let mut shown = BTreeSet::new();
 
@@ -59,6 +65,7 @@ pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStor
                 }
                 chart_review::show(review, step, &mut shown);
                 deploy.has_passed_gate = true;
+                gate.is_first_deploy = false;
             }
             step.actions.push(action);
         }
@@ -86,12 +93,14 @@ struct Gate<'a> {
     effects: PlanEffects,
     /// The releases that the steps so far remove.
     uninstalled: Vec<String>,
+    is_first_deploy: bool,
+    has_found_hotfix: bool,
 }
 
 impl Gate<'_> {
     /// Returns the chart's hooks and privileges, or `None` if Helm can't render it.
     fn check(
-        &self,
+        &mut self,
         deploy: &Deploy,
         step: &mut Step,
         forecast: &mut Vec<Finding>,
@@ -102,24 +111,43 @@ impl Gate<'_> {
 
         let is_uninstalled = self.uninstalled.contains(&release.target.release);
         let starts_fresh = is_uninstalled || data.is_empty();
-        let manifest = if is_uninstalled { String::new() } else { self.fetch_manifest(deploy)? };
+        let current = if is_uninstalled {
+            Deployed::default()
+        } else {
+            Deployed::recall(&context.tools, &release.target, deploy.latest.as_ref())?
+        };
+        context.stop_if_interrupted()?;
+
+        let manifest = &current.manifest;
+        if current.is_unknown_to_helm && self.is_first_deploy {
+            step.actions.extend(history::correct_records(
+                &context.tools,
+                &release.target,
+                &current,
+            )?);
+        }
 
         if starts_fresh && deploy.has_default_chart() {
             // Rendering would find nothing, but Helm still acts on any record that it has.
             let mut review = Review::new(Operation::Install, &[], "", &release.target);
-            review.add_deletions(&privileges::in_manifest(&manifest, &release.target.namespace));
+            review.add_deletions(&privileges::in_manifest(manifest, &release.target.namespace));
             return Ok(Some(review));
         }
 
-        let Some(next) =
-            rendering::fetch(context, deploy, is_uninstalled, &manifest, self.secrets)?
+        let Some(next) = rendering::fetch(context, deploy, is_uninstalled, manifest, self.secrets)?
         else {
             if !starts_fresh {
                 declare_unchecked(step);
             }
             return Ok(None);
         };
-        let deployed = RenderedRelease::parse(&manifest);
+        let deployed = RenderedRelease::parse(manifest);
+
+        if deploy.source == ValuesSource::Profile && !self.has_found_hotfix {
+            let objects = next.release.objects();
+            self.has_found_hotfix =
+                history::declare_hotfix(&context.tools, deploy, &current, objects, step)?;
+        }
 
         // A restore or a recovery has no forecast of its own, but its pods need their images too.
         let is_about_image = |risk: &Finding| risk.code == ErrorCode::Img;
@@ -134,13 +162,6 @@ impl Gate<'_> {
         step.warnings.extend(references::check(context, deploy, &self.effects, &deployed, &next)?);
         self.require_permission_to_create(deploy, &deployed, &next.release)?;
         Ok(Some(next.review))
-    }
-
-    /// Empty if there is no release.
-    fn fetch_manifest(&self, deploy: &Deploy) -> Result<String> {
-        let reply = self.context.tools.recall(&helm::manifest(&deploy.release.target))?;
-        self.context.stop_if_interrupted()?;
-        helm::read_optional_manifest(&reply)
     }
 
     /// Helm would otherwise stop halfway. The observation has only covered the kinds that mqctl

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use serde_json::Value;
 
 use super::{Action, LocalChange, Plan, Step};
-use crate::helm::{self, ChartSource, privileges};
+use crate::helm::{self, ChartSource, HelmRelease, privileges};
 use crate::kube::op::{Effect, Op};
 use crate::live::Live;
 use crate::live::data_location::ExistingData;
@@ -17,6 +17,7 @@ use crate::system::process::StdinPart;
 use references::CurrentPods;
 
 pub(crate) mod gate;
+mod history;
 mod references;
 mod rendering;
 
@@ -29,6 +30,11 @@ pub(crate) struct Deploy {
     /// The values with placeholders instead of secrets.
     public_values: Vec<StdinPart>,
     source: ValuesSource,
+    /// The values, if they come from the profile.
+    values: Value,
+    latest: Option<HelmRelease>,
+    /// The last revision that mqctl made.
+    own_revision: Option<u64>,
     data: ExistingData,
     pods: CurrentPods,
     /// The permissions that the user is known to be missing.
@@ -52,7 +58,8 @@ impl Deploy {
         chart: &ChartSource,
         values: &Value,
     ) -> Self {
-        Self::new(release, live, chart, Profile::values_for_stdin(values))
+        let deploy = Self::new(release, live, chart, Profile::values_for_stdin(values));
+        Self { values: values.clone(), ..deploy }
     }
 
     /// For a recovery, which starts from the deployed values. They can contain secrets that mqctl
@@ -81,6 +88,9 @@ impl Deploy {
             release: release.clone(),
             chart: chart.clone(),
             source: ValuesSource::Profile,
+            values: Value::Null,
+            latest: live.release.get().cloned(),
+            own_revision: live.journal.own_revision,
             data: ExistingData::of(release, live),
             pods: CurrentPods::of(release, live),
             denied: live.denied.clone(),
@@ -106,6 +116,12 @@ impl Deploy {
     /// See [`Op::restarting`].
     pub(crate) fn restarting(self, pods: &[impl AsRef<str>]) -> Self {
         Self { op: self.op.restarting(pods), ..self }
+    }
+
+    /// Whether the new revision would have somebody else's values, and so mustn't count as mqctl's.
+    pub(super) fn passes_on_hotfix(&self) -> bool {
+        let latest = self.latest.as_ref().and_then(|it| it.revision.parse().ok());
+        self.source == ValuesSource::Record && latest != self.own_revision
     }
 
     /// The built-in chart with the usual image and no `values` has no hooks or privileges, and only

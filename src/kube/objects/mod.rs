@@ -63,6 +63,11 @@ impl Metadata {
         self.labels.get(key).map(String::as_str)
     }
 
+    /// The chart that rendered the object, such as `rabbitmq-16.0.16`.
+    pub(crate) fn chart(&self) -> Option<&str> {
+        self.label("helm.sh/chart").or(self.label("chart"))
+    }
+
     pub fn annotation(&self, key: &str) -> Option<&str> {
         self.annotations.get(key).map(String::as_str)
     }

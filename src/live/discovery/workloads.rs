@@ -106,7 +106,7 @@ impl Workload {
 
     /// The chart and its version, such as `rabbitmq-16.0.16`.
     pub(crate) fn chart(&self) -> Option<&str> {
-        self.set.metadata.label("helm.sh/chart").or(self.set.metadata.label("chart"))
+        self.set.metadata.chart()
     }
 
     fn identity(&self) -> (String, String, bool) {

@@ -80,6 +80,9 @@ pub struct Journal {
 
     /// The name of the profile that the release belongs to.
     pub profile: Option<String>,
+    /// The last Helm revision that mqctl made. A later one is somebody's hotfix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub own_revision: Option<u64>,
     /// Set from `mqctl stop` until the next start.
     pub stop: Option<Stop>,
     /// Set during and after a migration to another release.
@@ -169,6 +172,7 @@ impl Journal {
             history: Vec::new(),
             // An earlier plan of the same command may have been the first to record it.
             profile: None,
+            own_revision: None,
             timed_out_strategy: None,
             data_before: None,
             clients_before: None,

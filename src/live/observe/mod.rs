@@ -3,6 +3,7 @@
 use anyhow::Result;
 use serde::de::DeserializeOwned;
 
+use super::deployed::Deployed;
 use super::state::{Existence, VolumeClaim, read_secret, volume_claim};
 use super::{Live, data_location};
 use crate::helm;
@@ -71,8 +72,8 @@ fn renamed_from(tools: &Tools, live: &Live) -> Result<Option<String>> {
         return Ok(None);
     }
 
-    let manifest = helm::read_manifest(&tools.run(&helm::manifest(live.target()))?)?;
-    Ok(data_location::renamed_from(live.release(), &manifest))
+    let deployed = Deployed::fetch(tools, live.target(), live.release.get())?;
+    Ok(data_location::renamed_from(live.release(), &deployed.manifest))
 }
 
 /// Whether the revision before an interrupted upgrade might have a different broker count.

@@ -5,8 +5,9 @@ use anyhow::Result;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::deployed::Deployed;
 use super::ownership;
-use super::state::BrokerSet;
+use super::state::{BrokerSet, ClusterState};
 use crate::error::{ErrorKind, kind_of};
 use crate::helm;
 use crate::helm::manifest_diff::ManifestDiff;
@@ -14,6 +15,7 @@ use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{annotations, kubectl, objects, operator};
+use crate::system::parallel;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
@@ -42,7 +44,7 @@ pub struct UpgradePreview {
     /// All objects as Helm renders them without secrets, plus the StatefulSet that the operator
     /// would create.
     pub rendered: Vec<Value>,
-    /// The objects of the current revision. They can contain secrets, so never print them.
+    /// The objects that are deployed. They can contain secrets, so never print them.
     pub deployed: Vec<Value>,
     /// A JSON List of the objects whose fields an upgrade resets if they were changed outside Helm.
     pub objects: String,
@@ -66,15 +68,17 @@ pub struct FieldConflict {
 pub(crate) fn preview(
     tools: &Tools,
     target: &Target,
-    live: Option<&BrokerSet>,
+    state: &ClusterState,
     render: (CommandSpec, bool),
     brokers: Vec<CommandSpec>,
     secrets: &SecretStore,
 ) -> Result<(UpgradePreview, Vec<CommandOutput>)> {
+    let live = state.stateful_set.as_ref();
     let values = &render.0.stdin.0;
     let has_references = values.iter().any(|part| matches!(part, StdinPart::JsonWithReferences(_)));
 
-    let (mut changes, next, broker_replies) = compare(tools, target, render, brokers, secrets)?;
+    let (mut changes, next, broker_replies) =
+        compare(tools, target, state, render, brokers, secrets)?;
     let rendered = yaml::parse_documents(&next.manifest);
     let public = next.public.as_deref().map(yaml::parse_documents);
 
@@ -161,17 +165,18 @@ pub(crate) struct NextManifest {
 pub(crate) fn compare(
     tools: &Tools,
     target: &Target,
+    state: &ClusterState,
     (mut render, may_generate): (CommandSpec, bool),
     brokers: Vec<CommandSpec>,
     secrets: &SecretStore,
 ) -> Result<(ManifestDiff, NextManifest, Vec<CommandOutput>)> {
-    let mut calls = vec![helm::manifest(target), render.clone()];
-    calls.extend(brokers);
-    let mut replies =
-        tools.run_all_with_secrets(&calls, secrets).into_iter().collect::<Result<Vec<_>>>()?;
-    let broker_replies = replies.split_off(2);
-    let mut next_reply = replies.remove(1);
-    let deployed_reply = replies.remove(0);
+    let calls = [vec![render.clone()], brokers].concat();
+    let (deployed, replies) = parallel::both(
+        || Deployed::fetch(tools, target, state.release.get()),
+        || tools.run_all_with_secrets(&calls, secrets),
+    );
+    let mut broker_replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+    let mut next_reply = broker_replies.remove(0);
 
     let looks_up = helm::needs_server_lookup(&next_reply);
     if looks_up {
@@ -184,7 +189,7 @@ pub(crate) fn compare(
     };
     let next = helm::read_rendered(&next_reply)?;
 
-    let deployed = helm::read_optional_manifest(&deployed_reply)?;
+    let deployed = deployed?.manifest;
     let mut changes = ManifestDiff::between(&deployed, &next);
 
     // Values that change between two renders are generated, and don't justify an upgrade on their

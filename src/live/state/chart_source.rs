@@ -168,7 +168,7 @@ impl RenderedWorkload {
             })?;
             let set: StatefulSet = objects::read(&object).ok()?;
             let image = set.broker_container()?.image.as_deref();
-            let chart = set.metadata.label("helm.sh/chart").or(set.metadata.label("chart"));
+            let chart = set.metadata.chart();
             let template = text.lines().find_map(|line| line.strip_prefix("# Source: "));
 
             Some(Self {

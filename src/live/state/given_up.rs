@@ -18,6 +18,12 @@ impl ClusterState {
             && self.is_hold_intact()
     }
 
+    /// The given-up brokers that were cut off, and aren't known to have stopped since.
+    pub(crate) fn possibly_running_elsewhere(&self) -> impl Iterator<Item = &str> {
+        let cut_off = self.journal.recovery.iter().flat_map(|recovery| &recovery.cut_off);
+        cut_off.filter(|broker| !broker.is_gone).map(|broker| broker.pod.as_str())
+    }
+
     fn is_hold_intact(&self) -> bool {
         self.pods_held_back && self.journal.given_up.iter().all(|pod| self.is_held(pod))
     }
@@ -90,8 +96,15 @@ impl ClusterState {
             && self.is_hold_intact()
             && self.ready().count() < survivors.count();
 
+        // New brokers would have the old names, and no fence. Only `recover` can check that the old
+        // processes are gone, and it needs the survivors for that.
+        let must_check_first = self.awaits_replacements()
+            && self.ready().next().is_some()
+            && self.possibly_running_elsewhere().next().is_some();
+
         match next {
             _ if self.journal.given_up.is_empty() && !self.is_hold_record_damaged => Ok(()),
+            Some(Restore | Rebuild) if must_check_first => Err(self.given_up_refusal(profile)),
             None | Some(Recover | Restore | Rebuild | Purge) => Ok(()),
             Some(Install | Upgrade) if is_repair => Ok(()),
             Some(_) => Err(self.given_up_refusal(profile)),

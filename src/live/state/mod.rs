@@ -6,7 +6,7 @@ use super::MAX_BROKERS;
 use super::credentials::tls_secret::TlsSecret;
 use super::credentials::users::UserState;
 use super::journal::{Journal, Migration, StoredJournal};
-use crate::chart::{ChartRef, ResourceNames};
+use crate::chart::ResourceNames;
 use crate::helm::HelmRelease;
 use crate::kube::gitops::GitSync;
 use crate::kube::lease::Lease;
@@ -253,14 +253,9 @@ impl ClusterState {
         }
         let release = self.release.get()?;
 
-        // A failed rollback to the chart from before a switch has left the brokers as they were.
-        let runs_own_chart =
-            self.stateful_set.as_ref().is_some_and(|set| set.values_digest.is_some());
-        if release.status == "failed" && runs_own_chart && profile.chart == ChartRef::Builtin {
-            return None;
-        }
-
-        let chart = release.chart.as_str();
+        // A failed revision's chart may never have reached the brokers.
+        let running = self.stateful_set.as_ref().and_then(|set| set.chart.as_deref());
+        let chart = running.filter(|_| release.failed()).unwrap_or(&release.chart);
         (!chart.is_empty() && !profile.uses_chart(chart)).then_some(chart)
     }
 

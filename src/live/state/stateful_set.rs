@@ -23,7 +23,10 @@ pub struct BrokerSet {
     pub created: String,
     /// Whether every pod is on the latest template. False until the controller has observed it.
     pub settled: bool,
-    /// A digest of the chart and values that mqctl last installed.
+    /// The chart's name and version, such as `rabbitmq-16.0.16`.
+    pub chart: Option<String>,
+    /// Marks the built-in chart. It's a value like any other, so `helm upgrade --reuse-values` keeps
+    /// it, and a match doesn't prove that the profile is deployed.
     pub values_digest: Option<String>,
     /// The revision of the newest pod template. Each pod has its revision as a label.
     pub revision: Option<String>,
@@ -53,6 +56,7 @@ impl BrokerSet {
             ready: status.ready_replicas,
             settled: status.observed_generation >= metadata.generation
                 && status.updated_replicas >= replicas,
+            chart: metadata.chart().map(str::to_owned),
             values_digest: metadata.annotations.get(VALUES_DIGEST).cloned(),
             revision: status.update_revision,
             current_revision: status.current_revision,

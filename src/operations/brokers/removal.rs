@@ -130,6 +130,7 @@ fn set_aside(live: &Live, volumes: &[BrokerVolume]) -> Option<Step> {
     let number = count(volumes.len(), "volume");
     let mut step = Step::changes(Verb::SET_ASIDE, number, "under new PVC names")
         .loses([Loss::Everything])
+        .effects(old_brokers(live))
         .run(helper_pod::delete(live.target(), &live.names().volume_readers));
     for volume in volumes {
         step = step.action(SetAside(volume.clone()));
@@ -213,9 +214,17 @@ fn delete_volumes(live: &Live, claims: &[VolumeClaim]) -> Option<Step> {
         "including all messages, queues, users and definitions",
     )
     .loses([Loss::Everything])
+    .effects(old_brokers(live))
     .run(delete(live.target(), &objects))
     .record(live.target(), Journal::forget_volumes);
     Some(step)
+}
+
+/// The fence against a broker that was given up goes away with the volumes.
+fn old_brokers(live: &Live) -> impl Iterator<Item = String> {
+    live.possibly_running_elsewhere().map(|pod| {
+        format!("The old {pod} may still be running, so only confirm once its machine is off")
+    })
 }
 
 /// `24Gi`, or Mi if the size is not a whole number of Gi.

@@ -42,7 +42,9 @@ impl Task for ClearPending {
         // Either way, the newest record then lists the new chart's objects, so that a rollback
         // removes them.
         match latest.status() {
-            "pending-upgrade" => patch(run, latest.revision(), latest.failure_patch("Interrupted")),
+            "pending-upgrade" => {
+                patch(run, latest.revision(), latest.status_patch("failed", Some("Interrupted")))
+            }
             "pending-rollback" => {
                 let record = helm::record_name(target, &latest.revision().to_string());
                 run.require(kubectl::delete(target, &[record]).command()).map(drop)

@@ -5,10 +5,10 @@ use std::path::Path;
 use anyhow::{Error, Result};
 use serde_json::Value;
 
+use super::network_policies;
 use super::next_revision::NextRevision;
 use super::request::ChangeRequest;
 use super::steps::{recreate_statefulset, replaced_secrets};
-use super::{network_policies, planner};
 use crate::context::Context;
 use crate::definitions::Definitions;
 use crate::diagnosis::forecast::drift;
@@ -55,8 +55,7 @@ impl ChangePreview {
     }
 }
 
-/// Queries an existing release's brokers even if nothing would change, because only they can prove
-/// that the secrets work. Helm only renders the next revision if something might change.
+/// Also queries an existing release's brokers, because only they can prove that the secrets work.
 fn fetch_next_revision(
     context: &Context,
     request: &ChangeRequest<'_>,
@@ -111,7 +110,7 @@ fn compare_revisions(
     let secrets = &request.credentials.secrets;
     // Helm can't compare the revisions if its last operation was interrupted.
     let can_compare = request.state.release.get().is_some_and(|release| !release.pending());
-    if !planner::might_change(request) || !can_compare {
+    if !can_compare || request.opt_ins.without_chart {
         let replies = context.tools.run_all_with_secrets(&broker_queries, secrets);
         return Ok((None, replies.into_iter().collect::<Result<_>>()?));
     }
@@ -124,7 +123,7 @@ fn compare_revisions(
     let (preview, replies) = preview(
         &context.tools,
         target,
-        request.state.stateful_set.as_ref(),
+        request.state,
         (dry_run, may_generate),
         broker_queries,
         secrets,

@@ -9,8 +9,7 @@ use crate::rabbitmq::BrokerStatus;
 /// The next revision, and what the brokers currently report. Empty for a new release.
 #[derive(Debug, Default)]
 pub struct NextRevision {
-    /// `None` if nothing would change, or if Helm cannot compare the revisions, as after an
-    /// interrupted upgrade.
+    /// `None` if Helm cannot compare the revisions, as after an interrupted upgrade.
     pub preview: Option<UpgradePreview>,
     /// Each running broker's pod name, with its response or the reason it didn't respond.
     pub answers: Vec<(String, Result<BrokerStatus, String>)>,

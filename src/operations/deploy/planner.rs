@@ -18,14 +18,14 @@ use super::way_back::{self, WayBack};
 use super::{notes, object_changes, preconditions, profile_changes, rollout, upgrade_path};
 use crate::chart::ChartRef;
 use crate::diagnosis::forecast::compatibility::Compatibility;
-use crate::diagnosis::forecast::drift::{self, Difference};
+use crate::diagnosis::forecast::drift::Difference;
 use crate::engine::report::ready_line;
 use crate::engine::{Condition, Danger, ExpectedHealth, Impact, Plan, Step, Verb, kept_secrets};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::live::journal::{DeployOptions, SavedData};
-use crate::live::preview::{UpgradePreview, render};
+use crate::live::preview::render;
 use crate::live::state::BrokerSet;
 use crate::operations::brokers::login::log_in_and_prefetch;
 use crate::operations::brokers::rollout::Rollout;
@@ -34,7 +34,7 @@ use crate::operations::credentials::{certificate, store};
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::profile_file::about;
 use crate::operations::{expose, pending_release};
-use crate::profile::helm::{expected_digest, overrides};
+use crate::profile::helm::overrides;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::text::plurals;
@@ -83,7 +83,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     }
 
     // The Secrets and the Helm release.
-    let runs_helm = !change.opt_ins.without_chart && !is_unchanged(change, change.preview());
+    let runs_helm = !change.opt_ins.without_chart && !is_unchanged(change);
     let settings_first = SettingsFirst::of(change, certificate.is_some());
     let transition = Transition { follows_settings: settings_first.is_some(), ..change.transition };
     let change = &ReleaseChange { transition, ..*change };
@@ -351,7 +351,7 @@ fn change_release(
     prepare.extend(upgrade_path::prepare_first_step(change));
     prepare.extend(distribution::shut_down(change)?);
     prepare.extend(begin);
-    prepare.extend(upgrade::reset_fields(change));
+    prepare.extend(upgrade::reset_fields(change, is_profile_deployed(change)));
     prepare.extend(recreate_statefulset::before_helm(change));
 
     let helm = recreate_statefulset::after_helm(change, run_helm(change)?);
@@ -369,41 +369,22 @@ fn store_secret_values(request: &ChangeRequest<'_>) -> Option<Step> {
     secret_values::write_secret(request.release, request.state, &request.credentials.secrets.values)
 }
 
-/// Whether the plan might change an existing release. Only then does Helm render the next revision.
-pub(super) fn might_change(request: &ChangeRequest<'_>) -> bool {
-    let Some(release) = request.state.release.get() else { return false };
-
-    (!release.pending() || release.is_interrupted_upgrade())
-        && !request.opt_ins.without_chart
-        && request.state.foreign_chart(&request.release.profile).is_none()
-        && (request.opt_ins.all_feature_flags || !is_unchanged(request, None))
+/// Whether Helm has nothing to change.
+pub(super) fn is_unchanged(change: &ReleaseChange<'_>) -> bool {
+    is_profile_deployed(change) && change.preview().is_some_and(|it| it.foreign.is_empty())
 }
 
-/// Whether there is nothing to change: Helm has deployed this chart with these values, an upgrade
-/// wouldn't fix any drift, and mqctl's Secret contains the credentials.
-pub(super) fn is_unchanged(request: &ChangeRequest<'_>, preview: Option<&UpgradePreview>) -> bool {
-    request.state.release.get().is_some_and(HelmRelease::deployed)
-        && request.state.stateful_set.is_some()
-        && !request.changes_replicas()
-        && request.credentials.to_generate().is_empty()
-        && request.has_complete_secret()
-        && store_secret_values(request).is_none()
-        && !drift::upgrade_fixes_drift(request.release, request.state)
-        && renders_same_objects(request, preview)
-}
-
-/// The built-in chart keeps a digest of its values on the StatefulSet. Other charts have none, so
-/// Helm has to compare the manifests.
-fn renders_same_objects(request: &ChangeRequest<'_>, preview: Option<&UpgradePreview>) -> bool {
-    match request.release.profile.chart {
-        ChartRef::Builtin => {
-            let set = request.state.stateful_set.as_ref();
-            set.and_then(|set| set.values_digest.as_deref()) == expected_digest(&request.values())
-        }
-        ChartRef::External(_) | ChartRef::Unknown => preview.is_some_and(|preview| {
-            preview.changes.objects.is_empty() && preview.foreign.is_empty()
-        }),
-    }
+/// Whether Helm has deployed what the profile renders, an upgrade wouldn't fix any drift, and
+/// mqctl's Secret contains the credentials.
+fn is_profile_deployed(change: &ReleaseChange<'_>) -> bool {
+    change.state.release.get().is_some_and(HelmRelease::deployed)
+        && change.preview().is_some_and(|it| it.changes.objects.is_empty())
+        && change.state.stateful_set.is_some()
+        && !change.changes_replicas()
+        && change.credentials.to_generate().is_empty()
+        && change.has_complete_secret()
+        && store_secret_values(change).is_none()
+        && !change.drift.iter().any(Difference::is_fixed_by_upgrade)
 }
 
 /// Whether the brokers are running the way a completed run would have left them.

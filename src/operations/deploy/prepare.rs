@@ -158,9 +158,8 @@ pub(crate) fn prepare_for(
     let profile = &release.profile;
     state.users = users::fetch(&context.tools, release, &state)?;
 
-    // Other charts are always previewed, but ours is skipped if its values haven't changed.
-    if profile.uses_embedded_chart()
-        && state.is_outage()
+    // A key that somebody has removed leaves no conflict for the preview to find.
+    if state.is_outage()
         && let Some(edits) = config_edits::fetch(&context.tools, &release.target, &state)
     {
         state.edited_config_maps = edits.names;
@@ -549,7 +548,7 @@ fn plan_additions<'a>(
     // Every plan with steps tests the login itself.
     let may_have_no_steps = !issues_certificate
         && state.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
-        && (change.opt_ins.without_chart || planner::is_unchanged(change, change.preview()));
+        && (change.opt_ins.without_chart || planner::is_unchanged(change));
     if profile.tls_secret().is_some() && may_have_no_steps {
         let login = tls_login::log_in(&profile.credentials.username);
         let reply = context

@@ -13,9 +13,10 @@ use crate::engine::Step;
 use crate::engine::regression::Intended;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::helm::{self, HelmRelease};
+use crate::helm::HelmRelease;
 use crate::live::applications::Applications;
 use crate::live::data_location::ExistingData;
+use crate::live::deployed::Deployed;
 use crate::live::failed_read::Read;
 use crate::live::refusals::refusal;
 use crate::live::rendered::RenderedRelease;
@@ -44,8 +45,9 @@ impl Revisions {
             });
         }
 
-        let reply = context.tools.run(&helm::manifest(&request.release.target))?;
-        let deployed = RenderedRelease::parse(&helm::read_manifest(&reply)?);
+        let latest = request.state.release.get();
+        let deployed = Deployed::fetch(&context.tools, &request.release.target, latest)?;
+        let deployed = RenderedRelease::parse(&deployed.manifest);
         Ok(Self { deployed, next: RenderedRelease::new(render_offline(context, request)?) })
     }
 

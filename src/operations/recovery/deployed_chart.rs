@@ -47,8 +47,8 @@ impl DeployedChart {
         let has_failed = history.last().is_some_and(|last| last.status == "failed");
         ensure!(!has_failed || live.journal.recovery.is_some(), "the last Helm upgrade failed");
 
-        let deployed = history.iter().rfind(|revision| revision.status == "deployed");
-        let deployed = deployed.context("the release has no deployed revision")?;
+        let deployed =
+            helm::last_success(&history).context("the release has no deployed revision")?;
         let values =
             helm::read_values(&tools.run(&helm::values(target, deployed.revision, false))?)?;
         let manifest =

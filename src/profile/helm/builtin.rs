@@ -198,8 +198,7 @@ pub(super) fn values(profile: &Profile) -> Value {
         set(&mut values, &["networkPolicy", "publicPorts"], ports);
     }
 
-    // This StatefulSet annotation lets mqctl detect changes to the chart or its values without
-    // running Helm.
+    // This StatefulSet annotation lets `status` notice an edited profile without running Helm.
     let text = format!("{BUILTIN_VERSION} {} {values}", profile.chart_digest());
     let digest = digest::sha256_prefix([text.as_bytes()], 16);
     set(&mut values, &["annotations", VALUES_DIGEST], digest.into());

@@ -5,6 +5,7 @@ mod drift;
 mod guards;
 mod harmful_edits;
 mod khepri_migration;
+mod other_revisions;
 mod pacing;
 mod references;
 mod repairs;
@@ -24,6 +25,7 @@ pub(crate) fn tests() -> Vec<Test> {
         rollback::tests(),
         harmful_edits::tests(),
         pacing::tests(),
+        other_revisions::tests(),
         guards::tests(),
     ]
     .into_iter()

@@ -126,7 +126,7 @@ fn is_rolled_back(world: &World, args: &[&str]) -> String {
 }
 
 #[track_caller]
-fn assert_nothing_is_paused(world: &World) {
+pub(super) fn assert_nothing_is_paused(world: &World) {
     let set = world.namespace.object("statefulset", "mq");
     assert_eq!(set["spec"]["updateStrategy"], json!({"type": "RollingUpdate"}));
 
@@ -135,7 +135,7 @@ fn assert_nothing_is_paused(world: &World) {
 }
 
 #[track_caller]
-fn until_heartbeat(world: &World, pod: &str, seconds: u32) {
+pub(super) fn until_heartbeat(world: &World, pod: &str, seconds: u32) {
     let query = "true = rabbit:is_running(), application:get_env(rabbit, heartbeat).";
     world.namespace.until(&format!("{pod} has a heartbeat of {seconds} s"), BOOT, |namespace| {
         let ran =

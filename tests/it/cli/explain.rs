@@ -37,6 +37,7 @@ fn lists_all_codes() {
     FEWER-NODES          the profile and StatefulSet disagree on the broker count
     USERNAME             the profile's username doesn't match the installed one
     LOCKED               another mqctl process is changing this release
+    HELM-FAILED          the latest Helm revision failed
     HELM-PENDING         another Helm operation is in progress or was interrupted
     RECORD-API           the Helm release record uses a removed Kubernetes API
     HELM-PASSWORDS       the chart can't find the existing password or Erlang cookie
@@ -422,6 +423,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Terminating
         | ErrorCode::ConfNotRolled
         | ErrorCode::DistOpen
+        | ErrorCode::HelmFailed
         | ErrorCode::Generated
         | ErrorCode::NotInstalled
         | ErrorCode::ExchangeType => return None,

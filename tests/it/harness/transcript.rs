@@ -61,8 +61,8 @@ impl Transcript {
         self.plan_changes().iter().map(|call| call.verb()).collect()
     }
 
-    /// Omits the reads through the proxy, the state recheck before every plan's first change, and
-    /// the dead letter query before a broker stops. They all have their own tests.
+    /// Omits the reads through the proxy, the state recheck before every plan's first change, the
+    /// look at Helm's new revision, and the dead letter query before a broker stops. They all have their own tests.
     fn shown_calls(&self) -> Vec<&Call> {
         let first_change = self.calls.iter().position(Call::is_change).unwrap_or(0);
 
@@ -71,7 +71,8 @@ impl Transcript {
             let is_repeated = position < first_change
                 && ["list", "get"].contains(&call.verb())
                 && shown.contains(&call);
-            let is_routine = is_repeated || (call.is_request && call.is_read());
+            let follows_helm = position > first_change && call.fits("helm list *");
+            let is_routine = is_repeated || follows_helm || (call.is_request && call.is_read());
             if !is_routine && call.function() != Some("mqctl_dead_letters:at_risk") {
                 shown.push(call);
             }

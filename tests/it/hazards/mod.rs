@@ -37,6 +37,8 @@ columns![
     profile_with_more_brokers,
     profile_with_another_version_and_storage,
     profile_with_an_unapplied_edit,
+    last_revision_failed,
+    helm_run_by_hand,
     lease_of_another_process,
     unfinished_restore,
     flux,

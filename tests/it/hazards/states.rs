@@ -144,6 +144,36 @@ pub(super) fn profile_with_an_unapplied_edit() -> Hazard {
     }
 }
 
+/// The failed revision would have renamed the volumes, so nothing may apply it or build on it.
+pub(super) fn last_revision_failed() -> Hazard {
+    let cause = |world: &World| {
+        let manifest = add_revision(world, "failed");
+        world.write("cluster/manifest", &manifest.replace("name: data", "name: renamed"));
+    };
+    let is_harmful = |call: &Call| calls::destroys(call) || call.stdin.contains("renamed");
+    Hazard { cause, is_harmful, ..Hazard::default() }
+}
+
+pub(super) fn helm_run_by_hand() -> Hazard {
+    let cause = |world: &World| {
+        add_revision(world, "deployed");
+        world.record("ownRevision", &json!(7));
+        world.object("values.8", &json!({"service": {"type": "NodePort"}}));
+    };
+    Hazard { cause, is_harmful: calls::deploys, exempt: &[SIDE_BY_SIDE], ..Hazard::default() }
+}
+
+/// Makes the release's manifest that of revision 7, and adds revision 8. Returns the manifest.
+fn add_revision(world: &World, status: &str) -> String {
+    change(world, "release", |release| {
+        (release["revision"], release["status"]) = ("8".into(), status.into());
+    });
+
+    let manifest = fs::read_to_string(world.path("cluster/manifest")).unwrap_or_default();
+    world.write("cluster/manifest.7", &manifest);
+    manifest
+}
+
 /// The other process is alive, and has a helper pod.
 pub(super) fn lease_of_another_process() -> Hazard {
     let cause = |world: &World| {

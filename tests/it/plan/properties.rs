@@ -12,6 +12,7 @@ use mqctl::kube::objects;
 use mqctl::kube::target::Target;
 use mqctl::live::Live;
 use mqctl::live::credentials::{CredentialOrigin, ResolvedCredentials};
+use mqctl::live::preview::UpgradePreview;
 use mqctl::live::state::{BrokerSet, ClusterState, Existence};
 use mqctl::operations::deploy::next_revision::NextRevision;
 use mqctl::operations::deploy::planner::{Additions, install};
@@ -135,6 +136,7 @@ fn target() -> Target {
 
 fn release(status: &str) -> HelmRelease {
     HelmRelease {
+        reason: None,
         name: "q".to_owned(),
         revision: "3".into(),
         status: status.into(),
@@ -160,6 +162,7 @@ fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> BrokerSet {
         ready,
         created: String::new(),
         settled: true,
+        chart: None,
         values_digest,
         revision: None,
         spec: objects::stateful_set::StatefulSetSpec::default(),
@@ -177,6 +180,7 @@ fn planned(
 ) -> Result<Plan, String> {
     let chart = mqctl::helm::ChartSource { reference: "/chart".into(), version: None };
     let release = &Release::new(profile.clone(), target());
+    let preview = state.release.is_present().then(UpgradePreview::default);
     let request = &ChangeRequest {
         release,
         state: &Live::new(release, state),
@@ -192,7 +196,7 @@ fn planned(
     };
     let given = ReleaseChange {
         request,
-        next: &NextRevision::default(),
+        next: &NextRevision { preview, ..NextRevision::default() },
         transition: Transition::default(),
         compatibility: None,
         intended: &Intended::default(),

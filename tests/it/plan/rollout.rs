@@ -62,7 +62,8 @@ fn estimates_the_start_of_one_new_broker() {
 
 #[test]
 fn continues_an_interrupted_rollout() {
-    let world = World::installed();
+    let world = with_next_manifest(DEPLOYED_MANIFEST);
+    world.profile("prodmq", PROFILE);
     half_rolled(&world, &["prodmq-2", "prodmq-1"]);
     assert_eq!(wait(&world), "Roll out the change prodmq-0: each must serve as well as before");
 }

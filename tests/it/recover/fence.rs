@@ -137,6 +137,17 @@ fn stays_closed_until_the_old_processes_are_known_to_be_gone() {
     }
 }
 
+#[test]
+fn a_rebuild_waits_until_the_old_processes_are_known_to_be_gone() {
+    let world = given_up_while_cut_off();
+    let refused = world.run(&["rebuild", "prodmq", "--confirm", "prodmq"]).assert_exit(78);
+    refused.assert_unchanged();
+    assert_eq!(refused.hint(), "mqctl recover prodmq");
+
+    let purge = world.run(&["delete", "prodmq", "--purge", "--dry-run"]).assert_exit(0);
+    assert!(format!("{purge}").contains("The old prodmq-1 may still be running"), "{purge}");
+}
+
 /// The old pods were deleted by force before the recovery, so their addresses are unknown.
 #[test]
 fn a_broker_without_an_address_needs_a_known_node_and_its_grace_period() {

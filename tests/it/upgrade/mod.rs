@@ -7,6 +7,7 @@ mod imported_release;
 mod khepri_migration;
 mod leave_bitnami;
 mod old_mounts;
+mod other_revisions;
 mod pacing;
 mod pending;
 mod pod_management_policy;

@@ -56,7 +56,7 @@ fn takes_ownership_of_changed_fields_in_external_charts() {
         ] {
             assert!(plan.contains(words), "{chart}: {plan}");
         }
-        let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+        let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
         assert_eq!(run.changing_verbs(), ["apply", "upgrade"], "{chart}: {run}");
     }
 }

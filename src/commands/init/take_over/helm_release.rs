@@ -134,7 +134,7 @@ fn deployed(history: &[Revision]) -> Option<(&Revision, Option<u64>)> {
     let last = history.last()?;
     let has_failed = last.status == "failed";
 
-    match history.iter().rev().find(|revision| revision.status == "deployed") {
+    match helm::last_success(history).filter(|_| last.status != "uninstalled") {
         Some(revision) => Some((revision, has_failed.then_some(last.revision))),
         // A failed first install still counts, because its objects exist.
         None if has_failed => Some((last, None)),

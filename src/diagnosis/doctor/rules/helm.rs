@@ -12,6 +12,7 @@ use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::object_name;
 use crate::kube::objects;
 use crate::live::ownership;
+use crate::rabbitmq::log::digest::readable;
 use crate::text::mqctl;
 
 /// A pending Helm operation counts as interrupted after this many seconds, unless the profile sets
@@ -61,6 +62,26 @@ pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
         .fix(Fix::operation(mqctl![command, name]))
         .caution("but `helm rollback` may start an older broker on newer data");
     Some(finding)
+}
+
+/// Symptom: `helm list` shows the release as `failed`.
+/// Cause: the API server rejected an object, a hook failed, or `--wait` timed out. Helm doesn't undo
+/// what it had already applied.
+/// Source: helm, pkg/action/upgrade.go (`failRelease`).
+pub(super) fn failed(snapshot: &Snapshot) -> Option<Finding> {
+    let release = snapshot.cluster.release.get().filter(|release| release.failed())?;
+    let reason = release.reason.as_deref().map_or_else(|| "no reason given".to_owned(), readable);
+
+    let name = &snapshot.profile.name;
+    let fix = if snapshot.profile.discovered.is_some() {
+        Fix::inspect(snapshot.target.helm(&["history", &snapshot.target.release]))
+    } else {
+        Fix::operation(mqctl!["upgrade", name]).note("plans from what's really running")
+    };
+
+    let title = format!("Helm revision {} failed, and may be partly applied", release.revision);
+    let finding = Finding::warning(ErrorCode::HelmFailed, title);
+    Some(finding.evidence(format!("helm: {reason}")).fix(fix))
 }
 
 /// Symptom: upgrade and uninstall fail with `unable to build kubernetes objects`.

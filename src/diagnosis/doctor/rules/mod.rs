@@ -74,6 +74,7 @@ pub enum Rule {
 /// Every rule with its layer.
 pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Helm, Release(helm::pending)),
+    (Layer::Helm, Release(helm::failed)),
     (Layer::Helm, Release(helm::record_api)),
     (Layer::Helm, Release(helm::other_chart)),
     (Layer::Helm, Release(helm::other_owner)),

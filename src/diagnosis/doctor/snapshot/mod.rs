@@ -34,7 +34,7 @@ use crate::live::failed_read::FailedRead;
 use crate::live::journal::recovery::RecoveryInProgress;
 use crate::live::nodes::Eviction;
 use crate::live::references::MissingReference;
-use crate::live::state::{BrokerPod, ClusterState, PodState, VolumeClaim};
+use crate::live::state::{BrokerPod, ClusterState, Existence, PodState, VolumeClaim};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::log::Logs;
@@ -362,6 +362,9 @@ impl Snapshot {
             texts.extend(&mut broker.readiness_failure);
         }
         texts.extend(self.failed_reads.iter_mut().map(|failed| &mut failed.reason));
+        if let Existence::Present(release) = &mut self.cluster.release {
+            texts.extend(&mut release.reason);
+        }
 
         for text in texts {
             *text = redact(text);

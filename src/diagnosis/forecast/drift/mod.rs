@@ -80,15 +80,6 @@ pub(crate) fn status_query(profile: &Profile, definitions: Option<&Definitions>)
     StatusQuery::default().comparing(profile.broker_settings()).with(defined)
 }
 
-/// Whether an upgrade would fix drift that comparing the values doesn't reveal.
-pub(crate) fn upgrade_fixes_drift(release: &Release, state: &ClusterState) -> bool {
-    let input = DriftInput { release, state, answers: Vec::new(), definitions: None };
-    input.differences().iter().any(|difference| {
-        difference.is_fixed_by_upgrade()
-            && !matches!(difference.kind, DriftKind::Values | DriftKind::Secret)
-    })
-}
-
 /// The drift section of a page. It is empty if there are no differences.
 pub(crate) fn page(differences: &[Difference]) -> Page {
     let mut page = Page::new();

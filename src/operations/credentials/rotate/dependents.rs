@@ -133,7 +133,7 @@ fn checked_upgrade(
 
     let render = helm::dry_run(target, &source, Profile::values_for_stdin(&values));
     let (changes, ..) =
-        preview::compare(&context.tools, target, (render, true), Vec::new(), secrets)?;
+        preview::compare(&context.tools, target, input.state, (render, true), Vec::new(), secrets)?;
 
     // After an interruption, the release could have either password, so allow differences wherever
     // it might be stored.

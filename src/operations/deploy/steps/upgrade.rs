@@ -27,17 +27,23 @@ pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step>
 }
 
 /// Makes Helm the manager of fields that others have changed. Otherwise Helm 4 reports a conflict
-/// and marks the release as failed.
-pub(crate) fn reset_fields(change: &ReleaseChange<'_>) -> Option<Step> {
+/// and marks the release as failed. `is_only_change` says that the profile is deployed otherwise.
+pub(crate) fn reset_fields(change: &ReleaseChange<'_>, is_only_change: bool) -> Option<Step> {
     let preview = change.preview()?;
     if preview.foreign.is_empty() {
         return None;
     }
 
     let fields = plurals::count(preview.foreign.len(), "field");
-    let step = Step::changes(Verb::RESET, fields, "reverts changes made outside Helm")
+    let mut step = Step::changes(Verb::RESET, fields, "reverts changes made outside Helm")
         .notes(preview.foreign.iter().map(object_changes::conflict_line))
         .run(kubectl::reclaim_fields("helm", &change.release.target, preview.objects.clone()));
+
+    // Nobody has asked for a change, and the edit may be what keeps the brokers running.
+    if is_only_change && !change.state.is_outage() {
+        step.effects.push("To keep an edit, make the same change in the profile".into());
+        step.needs_release_name = Some("this undoes somebody else's change");
+    }
     Some(step)
 }
 

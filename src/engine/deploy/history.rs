@@ -1,0 +1,124 @@
+//! Deals with what others have done to the Helm release: hotfixes and failed revisions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use serde_json::Value;
+
+use super::Deploy;
+use crate::chart::VALUES_DIGEST;
+use crate::engine::{Action, Step};
+use crate::helm::manifest_diff::ManifestDiff;
+use crate::helm::record::ReleaseRecord;
+use crate::helm::{self, record_secrets};
+use crate::kube::kubectl;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::target::Target;
+use crate::kube::tools::Tools;
+use crate::live::deployed::Deployed;
+use crate::system::yaml;
+use crate::text::plurals::named;
+use crate::text::text;
+
+/// A revision's values and its chart, by path.
+type Settings = BTreeMap<String, Value>;
+
+/// Asks for the release name if the deploy would undo a revision that somebody else has made since
+/// mqctl's last one. `next` is what the deploy renders. Returns whether it would.
+pub(super) fn declare_hotfix(
+    tools: &Tools,
+    deploy: &Deploy,
+    deployed: &Deployed,
+    next: &[Value],
+    step: &mut Step,
+) -> Result<bool> {
+    let target = &deploy.release.target;
+    let Some((own, hotfix)) = deploy.own_revision.zip(deployed.revision) else { return Ok(false) };
+    if own == hotfix {
+        return Ok(false);
+    }
+
+    let values_of =
+        |revision| helm::read_values(&tools.run(&helm::values(target, revision, false))?);
+    let desired = settings(&deploy.values, next, target);
+    let current =
+        settings(&values_of(hotfix)?.into(), &yaml::parse_documents(&deployed.manifest), target);
+
+    // Once Helm has pruned mqctl's revision, any difference from the profile may be the hotfix.
+    let own_manifest = helm::read_optional_manifest(&tools.run(&helm::manifest_of(target, own))?)?;
+    let before = if own_manifest.is_empty() {
+        desired.clone()
+    } else {
+        settings(&values_of(own)?.into(), &yaml::parse_documents(&own_manifest), target)
+    };
+
+    let paths: BTreeSet<String> = before.keys().chain(current.keys()).cloned().collect();
+    let edited = paths.into_iter().filter(|path| before.get(path) != current.get(path));
+    let (kept, undone): (Vec<_>, Vec<_>) =
+        edited.partition(|path| desired.get(path) == current.get(path));
+
+    // The values themselves may be secret. The step's diff shows what's safe to show.
+    let what = if !undone.is_empty() {
+        named(&undone)
+    } else if kept.is_empty()
+        && !own_manifest.is_empty()
+        && !ManifestDiff::between(&own_manifest, &deployed.manifest).objects.is_empty()
+    {
+        "the chart's templates".to_owned()
+    } else {
+        return Ok(false);
+    };
+
+    let show = target.helm(&["get", "values", &target.release, "--revision", &hotfix.to_string()]);
+    step.effects.extend([
+        format!("Will undo revision {hotfix}, in which somebody used Helm to change {what}").into(),
+        text!["  to keep it, make the same change in the profile; see ", show],
+    ]);
+    step.needs_release_name = Some("this undoes somebody else's change");
+    Ok(true)
+}
+
+fn settings(values: &Value, objects: &[Value], target: &Target) -> Settings {
+    let mut settings = Settings::new();
+    for (path, value) in values.as_object().into_iter().flat_map(|it| yaml::leaves("", it)) {
+        // `--set` has no trailing line break, but a block in a profile does.
+        let value = value.as_str().map_or_else(|| value.clone(), |text| text.trim_end().into());
+        if path.last().is_some_and(|key| key != VALUES_DIGEST) {
+            settings.insert(path[1..].join("."), value);
+        }
+    }
+
+    if let Ok(Some(set)) = StatefulSet::find(objects, &target.stateful_set) {
+        settings.insert("the chart".to_owned(), set.metadata.chart().into());
+    }
+    settings
+}
+
+/// The actions that make Helm start from what's really deployed after a failed revision. Otherwise
+/// it would leave behind the objects that the revision created, and Helm 3 also its fields.
+///
+/// Helm starts from the latest revision if none is marked as deployed. So that one gets the real
+/// manifest, and the last good one stays intact for a rollback.
+pub(super) fn correct_records(
+    tools: &Tools,
+    target: &Target,
+    deployed: &Deployed,
+) -> Result<Vec<Action>> {
+    let secrets = tools.read(&record_secrets::current(target)).require()?;
+    let mut records: Vec<ReleaseRecord> = secrets.iter().filter_map(ReleaseRecord::read).collect();
+    records.sort_by_key(ReleaseRecord::revision);
+    let Some(failed) = records.pop().filter(|it| it.status() == "failed") else {
+        return Ok(Vec::new());
+    };
+
+    let mut patches = vec![(failed.revision(), failed.manifest_patch(&deployed.manifest))];
+    for record in records.into_iter().filter(|it| it.status() == "deployed") {
+        patches.push((record.revision(), record.status_patch("superseded", None)));
+    }
+
+    let action = |(revision, patch): (u32, _)| {
+        let name = helm::record_name(target, &revision.to_string()).name;
+        Action::Do(kubectl::patch_secret(target, &name, patch).or_of_chart())
+    };
+    Ok(patches.into_iter().map(action).collect())
+}
