@@ -166,7 +166,7 @@ pub(crate) enum Restriction {
 }
 
 /// What a change is meant to end.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Intended {
     pub(crate) ports: BTreeSet<u16>,

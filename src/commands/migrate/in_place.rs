@@ -21,10 +21,11 @@ use crate::live::{Live, credentials};
 use crate::operations::chart_switch::planner::{self, SwitchInput};
 use crate::operations::chart_switch::way_back::OldRevision;
 use crate::operations::chart_switch::{Switch, checks, dependents, preconditions};
-use crate::operations::deploy::omission::{Omission, Omissions, Weight};
+use crate::operations::deploy::omission::{Omission, Omissions};
 use crate::operations::migration::{fetch_inventory, ready_endpoint};
 use crate::operations::profile_file::switch_draft;
 use crate::profile::{self, InvalidProfile, Profile, Release};
+use crate::rabbitmq::service_level::Intended;
 use crate::system::input_file;
 use crate::system::secret::SecretStore;
 use crate::text::{Subcommand, mqctl};
@@ -86,7 +87,9 @@ pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
     if !is_resumed && !context.globals.dry_run {
         let checks = checks::plan(&Switch { live: &live, new, deployed, next }, &old)?;
         let found = run_checks(context, &release.profile, checks, &mut secrets)?;
-        record.has_known_differences = found.iter().any(|it| it.weight == Weight::Breaking);
+        for omission in &found {
+            record.intended.merge(&omission.intended);
+        }
         omissions.extend(found);
         lease::refresh(context, &mut live)?;
     }
@@ -124,7 +127,7 @@ fn describe_old_brokers(context: &Context, live: &Live) -> Result<ChartSwitch> {
         checked_profile: String::new(),
         kept: live.journal.chart_switch().map(|earlier| earlier.kept.clone()).unwrap_or_default(),
         before: BTreeMap::new(),
-        has_known_differences: false,
+        intended: Intended::default(),
     };
     ensure!(record.is_valid(), "the brokers reported an unusable version or plugin name");
     preconditions::require_recent(live, &record.version)?;

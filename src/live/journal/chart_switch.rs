@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::live::state::is_tag;
-use crate::rabbitmq::service_level::ServiceLevel;
+use crate::rabbitmq::service_level::{Intended, ServiceLevel};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -21,8 +21,8 @@ pub struct ChartSwitch {
     pub(crate) kept: BTreeSet<String>,
     /// How well each pod served.
     pub(crate) before: BTreeMap<String, ServiceLevel>,
-    /// Whether the user has accepted settings that may turn some clients away.
-    pub(crate) has_known_differences: bool,
+    /// The differences that the user has accepted.
+    pub(crate) intended: Intended,
 }
 
 impl ChartSwitch {

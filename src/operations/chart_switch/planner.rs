@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use strum::VariantArray as _;
 
 use super::helm_history::ClearPending;
 use super::kept_objects::KeptObjects;
@@ -15,7 +14,7 @@ use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::forecast::lint;
 use crate::engine::execution::Execution;
-use crate::engine::regression::{self, Intended, Judge};
+use crate::engine::regression::{self, Judge};
 use crate::engine::report::ready_line;
 use crate::engine::{Condition, Deploy, Plan, Step, StepId, Task, Verb, chart_review};
 use crate::helm::HelmRelease;
@@ -35,7 +34,6 @@ use crate::operations::definitions::backup;
 use crate::operations::deploy::omission::Omission;
 use crate::profile::helm::expected_digest;
 use crate::profile::{Profile, Release, record};
-use crate::rabbitmq::service_level::Restriction;
 use crate::system::process::StdinPart;
 use crate::text::printable::one_line;
 use crate::text::{mqctl, text};
@@ -234,14 +232,8 @@ impl Task for CompareService {
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let journal = run.journal();
         let Some(switch) = journal.chart_switch() else { return Ok(()) };
-        let before = &switch.before;
-
-        // Alarms and malfunctions count either way, because nobody intends those.
-        let mut intended = Intended::default();
-        if switch.has_known_differences {
-            intended.confirmed.extend(Restriction::VARIANTS);
-        }
-        let judge = Judge { release: &self.0, before, intended: &intended };
+        let ChartSwitch { before, intended, .. } = switch;
+        let judge = Judge { release: &self.0, before, intended };
 
         for pod in self.0.names.pods.iter().filter(|pod| before.contains_key(*pod)) {
             if let Some(regression) = judge.find(run, pod, None)? {

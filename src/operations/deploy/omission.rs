@@ -1,6 +1,7 @@
 //! What a release leaves behind when it switches charts.
 
 use crate::engine::report::TaskOutput;
+use crate::rabbitmq::service_level::Intended;
 
 /// Something that will be missing or different with the new chart.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -8,6 +9,8 @@ pub(crate) struct Omission {
     /// One line that starts in lowercase. It never contains a secret.
     pub(crate) text: String,
     pub(crate) weight: Weight,
+    /// What the new brokers may refuse once the user has accepted this.
+    pub(crate) intended: Intended,
 }
 
 /// Most serious first.
@@ -22,15 +25,15 @@ pub(crate) enum Weight {
 
 impl Omission {
     pub(crate) fn harmless(text: impl Into<String>) -> Self {
-        Self { text: text.into(), weight: Weight::Harmless }
+        Self { text: text.into(), weight: Weight::Harmless, intended: Intended::default() }
     }
 
     pub(crate) fn breaking(text: impl Into<String>) -> Self {
-        Self { text: text.into(), weight: Weight::Breaking }
+        Self { weight: Weight::Breaking, ..Self::harmless(text) }
     }
 
     pub(crate) fn risky(text: impl Into<String>) -> Self {
-        Self { text: text.into(), weight: Weight::Risky }
+        Self { weight: Weight::Risky, ..Self::harmless(text) }
     }
 
     /// If so, the switch needs the release name.

@@ -382,6 +382,31 @@ fn a_forbidden_read_leaves_the_new_brokers_running() {
 }
 
 #[test]
+fn an_accepted_difference_waives_nothing_else() {
+    let setting = |key: &str| json!({"settings": {"rabbit": {key: {"plain": "1"}}}});
+    let listener = |port: u16| json!({"port": port, "protocol": "amqp"});
+    let open_port = |port| json!({"service": {"version": "4.0.5", "listeners": [listener(port)]}});
+
+    let refusal = json!({"restriction": "backends", "reason": "no backend accepts it"});
+    let no_login = json!({"login": {"reached": "nothing", "refusal": refusal}});
+    let no_listener = json!({"listeners": []});
+
+    for (old, now, chart) in [
+        (setting("heartbeat"), &no_login, Chart::Old),
+        (setting("auth_backends"), &no_login, Chart::Builtin),
+        (open_port(5673), &no_listener, Chart::Old),
+        (open_port(5672), &no_listener, Chart::Builtin),
+    ] {
+        let world = on_bitnami();
+        world.object("effective.prodmq-0", &old);
+        world.object("service-level.prodmq-0", now);
+
+        world.run(&with_release_name(&SWITCH));
+        assert_settled_on(&world, chart);
+    }
+}
+
+#[test]
 fn going_back_keeps_what_has_changed_in_the_secret() {
     const RECORD: &str = "secret.sh.helm.release.v1.prodmq.v1";
     let world = hiding_messages();

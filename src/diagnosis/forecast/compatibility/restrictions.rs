@@ -72,12 +72,17 @@ impl Restrictions {
     }
 
     fn add_edits(&mut self, text: &str, description: &str) {
-        for (restriction, keys) in &*KEYS {
-            if keys.is_match(text) && !self.ended_logins.contains_key(restriction) {
-                self.edits.insert(*restriction, description.to_owned());
+        for restriction in possible_with(text) {
+            if !self.ended_logins.contains_key(&restriction) {
+                self.edits.insert(restriction, description.to_owned());
             }
         }
     }
+}
+
+/// The restrictions that the keys in this text can make.
+pub(crate) fn possible_with(text: &str) -> impl Iterator<Item = Restriction> {
+    KEYS.iter().filter(|(_, keys)| keys.is_match(text)).map(|(restriction, _)| *restriction)
 }
 
 /// The first word of each value, by key.

@@ -113,8 +113,10 @@ fn lost_listeners(old: &[Listener], new: &[Listener]) -> Vec<Omission> {
             Some(Some(new)) if refusal.is_none() => format!("turns clients away: {}", new.reason),
             Some(_) => continue,
         };
-        omissions
-            .push(Omission::breaking(format!("the {protocol} listener on port {port} {change}")));
+        let mut omission =
+            Omission::breaking(format!("the {protocol} listener on port {port} {change}"));
+        omission.intended.ports.insert(*port);
+        omissions.push(omission);
     }
     omissions
 }

@@ -4,8 +4,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::diagnosis::forecast::compatibility::restrictions;
 use crate::operations::deploy::omission::Omission;
 use crate::rabbitmq::effective::{EffectiveSetup, Environment, SettingValue};
+use crate::rabbitmq::service_level::Restriction;
 
 const IGNORED: &[&str] = &[
     // These only matter for a broker without data.
@@ -129,11 +131,15 @@ impl Setting<'_> {
         };
 
         let text = format!("`{}.{}` {change}", self.application, self.key);
-        Some(if self.is_any(DELIBERATE) {
-            Omission::harmless(text)
-        } else {
-            Omission::breaking(text)
-        })
+        if self.is_any(DELIBERATE) {
+            return Some(Omission::harmless(text));
+        }
+
+        // A lost listener has its own line, which only covers its port.
+        let mut omission = Omission::breaking(text);
+        let possible = restrictions::possible_with(self.key);
+        omission.intended.confirmed.extend(possible.filter(|it| *it != Restriction::Listeners));
+        Some(omission)
     }
 
     fn value_in(&self, environment: &Environment) -> Option<SettingValue> {
