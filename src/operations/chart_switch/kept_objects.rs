@@ -18,15 +18,6 @@ use crate::operations::deploy::omission::Omission;
 use crate::system::dns_names::is_dns_name;
 use crate::text::plurals::count;
 
-/// What only the old image uses, by kind and by what follows the StatefulSet's name.
-const PLUMBING: [(&str, &str); 5] = [
-    ("ConfigMap", "-config"),
-    ("ConfigMap", "-healthchecks"),
-    ("Role", "-endpoint-reader"),
-    ("RoleBinding", "-endpoint-reader"),
-    ("Secret", "-config"),
-];
-
 #[derive(Default)]
 pub(super) struct KeptObjects {
     existing: Vec<OldObject>,
@@ -102,13 +93,21 @@ pub(super) fn hand_back(mut step: Step, deployed: &RenderedRelease, live: &Live)
 }
 
 fn candidates(deployed: &RenderedRelease, target: &Target) -> Vec<OldObject> {
-    let is_plumbing = |object: &Value| {
-        let suffix = objects::name(object).strip_prefix(&target.stateful_set);
-        suffix.is_some_and(|suffix| PLUMBING.contains(&(objects::kind(object), suffix)))
-    };
-
-    let others = deployed.objects().iter().filter(|object| !is_plumbing(object));
+    let others = deployed.objects().iter().filter(|object| !is_plumbing(object, target));
     others.filter_map(|object| OldObject::read(object, target)).collect()
+}
+
+/// Whether only the old image uses the object.
+pub(super) fn is_plumbing(object: &Value, target: &Target) -> bool {
+    let suffix = objects::name(object).strip_prefix(&target.stateful_set).unwrap_or_default();
+    match (objects::kind(object), suffix) {
+        // Bitnami's chart has a Secret of this name instead, so the ConfigMap may be the user's.
+        ("ConfigMap", "-config") => object["data"]["rabbitmq.conf"].is_string(),
+        ("ConfigMap", "-healthchecks")
+        | ("Role" | "RoleBinding", "-endpoint-reader")
+        | ("Secret", "-config") => true,
+        _ => false,
+    }
 }
 
 struct OldObject {

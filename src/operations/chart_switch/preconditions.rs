@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::Switch;
+use super::{Switch, kept_objects};
 use crate::context::Context;
 use crate::diagnosis::forecast::data_in_pods::DataInPods;
 use crate::diagnosis::forecast::frozen_image::FrozenImage;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
+use crate::helm::manifest_diff::object_name;
 use crate::kube::gitops::SyncState;
 use crate::kube::objects;
 use crate::kube::objects::pod::PodSpec;
@@ -203,6 +204,20 @@ pub(crate) fn require_fit(context: &Context, switch: &Switch<'_>) -> Result<()> 
         return Err(impossible(live, ErrorCode::Volumes, &reason).hint(alternative).into());
     }
     require_volumes(live)?;
+
+    // Helm only objects to a clash with something that isn't part of the release.
+    let mut replaced = next.of_kind("ConfigMap").filter_map(|it| deployed.find(&object_name(it)));
+    if let Some(object) = replaced.find(|it| !kept_objects::is_plumbing(it, live.target())) {
+        let reason = format!("the built-in chart would overwrite `{}`", object_name(object));
+        let rename = text![
+            "give it another name in the profile's `values`, then run ",
+            mqctl!["upgrade", new.profile.name]
+        ];
+        return Err(impossible(live, ErrorCode::Ownership, &reason)
+            .hint(rename)
+            .hint(alternative)
+            .into());
+    }
 
     let conflicts = preview::with_new_stateful_set(&context.tools, &new.target, next.objects())?;
     match conflicts.first() {

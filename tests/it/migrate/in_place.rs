@@ -407,6 +407,23 @@ fn an_accepted_difference_waives_nothing_else() {
 }
 
 #[test]
+fn never_overwrites_a_config_map_of_the_user() {
+    for (key, exit_code) in [("shop.properties", 78), ("rabbitmq.conf", 0)] {
+        let world = on_bitnami();
+        let extra =
+            json!({"kind": "ConfigMap", "metadata": {"name": "prodmq-config"}, "data": {key: ""}});
+        let manifest = format!("{}\n---\n{extra}\n", read_file(&world, "previous/manifest"));
+        world.respond_first("helm get manifest prodmq --revision 1 *", &manifest);
+
+        let run = world.run(&with_release_name(&SWITCH)).assert_exit(exit_code);
+        if exit_code != 0 {
+            assert!(run.stderr.contains("would overwrite `ConfigMap/prodmq-config`"), "{run}");
+            assert_no_broker_stopped(&world, &run);
+        }
+    }
+}
+
+#[test]
 fn going_back_keeps_what_has_changed_in_the_secret() {
     const RECORD: &str = "secret.sh.helm.release.v1.prodmq.v1";
     let world = hiding_messages();
