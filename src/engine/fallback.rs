@@ -9,7 +9,7 @@ use super::execution::Execution;
 use super::report::ExecutionReport;
 use super::{Impact, Plan, Step, chart_review, run};
 use crate::error::{ErrorKind, Failure, kind_of};
-use crate::text::{Text, mqctl};
+use crate::text::{Text, mqctl, text};
 
 /// A plan's way back. It's only planned once it's needed, since it depends on how far the change
 /// got.
@@ -21,7 +21,7 @@ pub(crate) trait Fallback: Debug + Send + Sync {
 
     /// # Errors
     /// Going back isn't safe. The message completes "mqctl didn't roll back, because …".
-    fn plan(&self, run: &Execution<'_>) -> Result<Vec<Step>>;
+    fn plan(&self, run: &Execution<'_>, failure: &Failure) -> Result<Vec<Step>>;
 
     /// What else to do if mqctl won't go back by itself.
     fn alternative(&self, profile: &str) -> Text {
@@ -43,27 +43,35 @@ pub(super) fn reversible_loss(run: &Execution<'_>) -> Option<Failure> {
 
 /// A second data check has to follow, and decides whether anything was really lost.
 pub(super) fn after_loss(execution: &mut Execution<'_>, loss: Failure) -> ExecutionReport {
-    let error = run(execution, None, Failure { kind: ErrorKind::BrokerFailed, ..loss }.into());
+    let error = run(execution, Failure { kind: ErrorKind::BrokerFailed, ..loss }.into());
     execution.report.failed = Some(("Check the data".to_owned(), error));
     std::mem::take(&mut execution.report)
 }
 
-/// Runs the plan's fallback if `error` calls for it, and adds the outcome to the error. `step` is
-/// the one that failed, if any did.
-pub(super) fn run(run: &mut Execution<'_>, step: Option<&Step>, mut error: Error) -> Error {
+/// Runs the plan's fallback if `error` calls for it, and adds the outcome to the error.
+pub(super) fn run(run: &mut Execution<'_>, mut error: Error) -> Error {
     let Some(failure) = error.downcast_mut::<Failure>() else { return error };
 
-    // A forbidden read says nothing about the brokers. Going back would stop them, and then fail on
-    // the same read.
-    let is_forbidden_read = failure.kind == ErrorKind::PermissionDenied
-        && step.is_some_and(|step| step.impact == Impact::ReadOnly);
-
     if let Some(fallback) = &run.plan.fallback
-        && !is_forbidden_read
         && fallback.covers(run, failure)
     {
+        let is_denied = failure.kind == ErrorKind::PermissionDenied;
+        let remedy = failure.hints.first().cloned();
+
         let outcome = roll_back(run, fallback.as_ref(), failure);
         failure.message += &format!("\n{outcome}");
+
+        // Nothing is wrong with the change, and no other advice works until access is restored.
+        if is_denied && failure.kind != ErrorKind::Interrupted {
+            failure.kind = ErrorKind::PermissionDenied;
+            failure.hints = Vec::from_iter(remedy);
+            if !run.report.is_rolled_back {
+                let abandon = mqctl!["abandon", run.plan.profile_name()];
+                failure
+                    .hints
+                    .push(text!["then run the same command again, or go back with ", abandon]);
+            }
+        }
     }
 
     if run.report.is_paused {
@@ -86,7 +94,7 @@ fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Fai
     let own_hint = run.report.way_to_insist.take();
     failure.hints = vec![fallback.way_forward()];
 
-    let steps = match fallback.plan(run) {
+    let steps = match fallback.plan(run, failure) {
         Ok(steps) => steps,
         Err(reason) => {
             failure.hints.push(own_hint.unwrap_or_else(|| fallback.alternative(name)));

@@ -88,7 +88,7 @@ fn execute_where(run: &mut Execution<'_>, is_due: fn(&Step) -> bool) -> Executio
         } else if is_due(step)
             && let Err(error) = complete_step(run, step)
         {
-            run.report.failed = Some((step.title(), fallback::run(run, Some(step), error)));
+            run.report.failed = Some((step.title(), fallback::run(run, error)));
         }
     }
     std::mem::take(&mut run.report)

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 
 use super::helm_history::{self, ClearPending, ListObjectsOf, UpdateSecretsOf};
 use super::{kept_objects, preconditions, probe};
@@ -149,6 +149,10 @@ fn has_old_stateful_set(live: &Live) -> bool {
         && live.release.get().is_some_and(HelmRelease::deployed)
 }
 
+fn has_new_stateful_set(live: &Live) -> bool {
+    live.stateful_set.as_ref().is_some_and(|set| set.values_digest.is_some())
+}
+
 /// The new chart's brokers that going back would stop.
 fn working_pods(live: &Live) -> Vec<BrokerPod> {
     if has_old_stateful_set(live) {
@@ -164,9 +168,18 @@ impl Fallback for OldRevision {
         !is_cut_off && has_old_profile && run.journal().chart_switch().is_some()
     }
 
-    fn plan(&self, run: &Execution<'_>) -> Result<Vec<Step>> {
+    fn plan(&self, run: &Execution<'_>, failure: &Failure) -> Result<Vec<Step>> {
         let tools = &run.context.tools;
-        let live = Live::observe(tools, &StateQuery::new(&self.release, &[]))?;
+        let live = Live::observe(tools, &StateQuery::new(&self.release, &[]))
+            .context("it can't see the brokers, which may all be stopped")?;
+
+        // Going back would stop them, and could then be denied in the same way.
+        let may_work = has_new_stateful_set(&live)
+            && live.release.get().is_some_and(HelmRelease::deployed)
+            && (live.pods.is_empty() || !live.pods.iter().all(BrokerPod::fails_to_start));
+        if failure.kind == ErrorKind::PermissionDenied && may_work {
+            bail!("the new brokers may be fine");
+        }
         self.require_current_metadata(&live)?;
 
         let working = working_pods(&live);

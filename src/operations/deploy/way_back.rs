@@ -8,6 +8,7 @@ use super::steps::replaced_secrets;
 use super::{profile_changes, rollout};
 use crate::engine::execution::Execution;
 use crate::engine::{Fallback, Step, Verb};
+use crate::error::Failure;
 use crate::live::Live;
 use crate::live::journal::LastGood;
 use crate::live::observe::StateQuery;
@@ -91,7 +92,7 @@ pub(super) fn record(change: &ReleaseChange<'_>, way_back: Option<&WayBack>) -> 
 }
 
 impl Fallback for WayBack {
-    fn plan(&self, run: &Execution<'_>) -> Result<Vec<Step>> {
+    fn plan(&self, run: &Execution<'_>, _: &Failure) -> Result<Vec<Step>> {
         let good = self.destination.as_ref().map_err(|reason| anyhow!(*reason))?;
         if run.journal().last_good.is_none() {
             bail!(self.after_settings.unwrap_or("the rollout had already finished"));

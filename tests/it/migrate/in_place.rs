@@ -424,6 +424,40 @@ fn never_overwrites_a_config_map_of_the_user() {
 }
 
 #[test]
+fn a_denied_request_brings_the_stopped_brokers_back() {
+    let world = on_bitnami();
+    let refusal =
+        "Error from server (Forbidden): User \"ci\" cannot delete resource \"statefulsets\"";
+    world.respond("kubectl * delete * statefulset/prodmq*", 1, "", refusal);
+
+    let run = world.run(&SWITCH).assert_exit(77);
+    assert!(
+        run.stderr.contains("ask an administrator") && !run.stderr.contains("correct"),
+        "{run}"
+    );
+    assert_settled_on(&world, Chart::Old);
+}
+
+#[test]
+fn an_expired_login_says_that_the_brokers_may_be_stopped() {
+    let world = on_bitnami();
+    let expired = "error: You must be logged in to the server (Unauthorized)";
+    world.respond_after("kubectl * scale * --replicas 0*", "kubectl * get *", 1, "", expired);
+
+    let run = world.run(&SWITCH).assert_exit(77);
+    for text in ["may all be stopped", "log in again", "mqctl abandon prodmq"] {
+        assert!(run.stderr.contains(text), "{run}");
+    }
+
+    world.forget_responses("kubectl * get *");
+    for (command, chart) in [(&SWITCH[..], Chart::Builtin), (&ABANDON, Chart::Old)] {
+        let world = world.copy();
+        world.run(command).assert_exit(0);
+        assert_settled_on(&world, chart);
+    }
+}
+
+#[test]
 fn going_back_keeps_what_has_changed_in_the_secret() {
     const RECORD: &str = "secret.sh.helm.release.v1.prodmq.v1";
     let world = hiding_messages();
