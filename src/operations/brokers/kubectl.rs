@@ -18,6 +18,8 @@ use crate::kube::target::Target;
 pub(super) enum Grace {
     /// The pod's own grace period.
     Full,
+    /// For a broker whose own grace period may end before it has stopped.
+    Long,
     /// For brokers that aren't serving clients. A container that just started ignores SIGTERM and
     /// would use up the full period. A pod that is already terminating keeps its original period.
     Short,
@@ -78,6 +80,7 @@ fn delete_pods_with(
 ) -> Op {
     let grace: &[&str] = match grace {
         Grace::Full => &[],
+        Grace::Long => &["--grace-period", "60"],
         Grace::Short => &["--grace-period", "10"],
         Grace::Forced => &["--force", "--grace-period", "0"],
     };

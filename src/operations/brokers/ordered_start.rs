@@ -36,13 +36,24 @@ pub(crate) fn avoid_deadlock(live: &Live) -> Option<Action> {
         return None;
     }
 
-    Some(StartPeers { was_orderly: was_orderly(live), is_eager: false }.into())
+    Some(StartPeers { was_orderly: was_orderly(live), latest: None }.into())
 }
 
 /// Like [`avoid_deadlock`], and also starts the other pods as soon as pod 0 has booted. Its readiness
 /// probe may fail for as long as its queues have no quorum.
-pub(crate) fn without_waiting_for_probes(live: &Live) -> Option<Action> {
-    (live.size() > 1).then(|| StartPeers { was_orderly: was_orderly(live), is_eager: true }.into())
+///
+/// A broker that was killed may not know that it stopped last. If `is_first_newest`, its peers join it
+/// while it's waiting for them, and its metadata wins.
+pub(crate) fn without_waiting_for_probes(live: &Live, is_first_newest: bool) -> Option<Action> {
+    // With only two, neither can win with stale metadata.
+    let first = vec![live.target().first_pod()];
+    let latest = if is_first_newest || live.size() == 2 {
+        Condition::WaitingForPeers(first)
+    } else {
+        Condition::Booted(first)
+    };
+    (live.size() > 1)
+        .then(|| StartPeers { was_orderly: was_orderly(live), latest: Some(latest) }.into())
 }
 
 /// If pod 0 is still serving, the shutdown is part of the same plan.
@@ -55,7 +66,7 @@ fn was_orderly(live: &Live) -> bool {
 /// Backups rule out Khepri with ordered pods beforehand.
 pub(crate) fn after_cold_backup(live: &Live, brokers: usize) -> Option<Action> {
     (brokers > 3 && !is_builtin(live))
-        .then(|| StartPeers { was_orderly: true, is_eager: false }.into())
+        .then(|| StartPeers { was_orderly: true, latest: None }.into())
 }
 
 /// That chart always starts its pods together.
@@ -86,7 +97,8 @@ impl Task for RecordShutdown {
 struct StartPeers {
     /// Whether mqctl stopped the brokers while pod 0 was serving.
     was_orderly: bool,
-    is_eager: bool,
+    /// When to start the peers even if pod 0 may not need them.
+    latest: Option<Condition>,
 }
 
 impl Task for StartPeers {
@@ -98,17 +110,8 @@ impl Task for StartPeers {
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let needs_peers = should_start_peers(run, self.was_orderly)?;
         if !needs_peers {
-            if !self.is_eager {
-                return Ok(());
-            }
-
-            // A broker that was killed at the end of its grace period may not know that it stopped
-            // last. With only two, neither can win with stale metadata, so the peer may join it.
-            let first = vec![run.plan.target.first_pod()];
-            let is_pair = run.plan.names.pods.len() == 2;
-            let condition =
-                if is_pair { Condition::WaitingForPeers(first) } else { Condition::Booted(first) };
-            wait::wait_for(run, &condition)?;
+            let Some(condition) = &self.latest else { return Ok(()) };
+            wait::wait_for(run, condition)?;
         }
 
         // If this fails, the next wait ends with a hint to run `recover`.

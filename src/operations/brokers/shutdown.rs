@@ -155,7 +155,15 @@ fn stop_one(live: &Live, ordinal: u32) -> Step {
     let pod = format!("{}-{ordinal}", target.stateful_set);
     let is_last_of_several = ordinal == 0 && live.size() > 1;
     let detail = if is_last_of_several { "last, so that it has the newest metadata" } else { "" };
-    let mut step = Step::changes(Verb::STOP, &pod, detail).run(kubectl::scale(target, ordinal));
+    let mut step = Step::changes(Verb::STOP, &pod, detail);
+
+    // If a broker is killed, pod 0 may not notice before it stops too, and then won't boot alone.
+    // Only the first deletion can extend the grace period, so it has to come before the controller's.
+    let grace = live.pod_spec().and_then(|spec| spec.termination_grace_period_seconds);
+    if grace.is_some_and(|seconds| seconds < 30) && live.ready().any(|ready| ready == pod) {
+        step = step.run(kubectl::begin_deletion(target, &[&pod], Grace::Long));
+    }
+    step = step.run(kubectl::scale(target, ordinal));
 
     // Stopping the broker makes the container exit, which also kills the hook. The pod must already
     // be terminating, or the kubelet would restart the container.

@@ -100,7 +100,28 @@ impl OldRevision {
         Ok(())
     }
 
-    fn steps(&self, live: &Live) -> Result<Vec<Step>, Failure> {
+/// Whether no broker can have newer metadata than the first one. The pods only tell what has run on
+/// the new chart if mqctl has watched them since that broker `was_ready`.
+fn is_first_newest(&self, live: &Live, was_ready: bool) -> bool {
+    let first = live.target().first_pod();
+    if live.ready().any(|pod| pod == first) {
+        return true;
+    }
+    let is_before_helm = live.release.get().is_some_and(|it| it.revision == self.number.to_string());
+    if is_before_helm || has_old_stateful_set(live) {
+        return live.journal.orderly_shutdown.is_some();
+    }
+
+    // The others can only get ahead of it by booting with it, and then outliving it.
+    let has_run =
+        |pod: &&BrokerPod| pod.has_started() && pod.state != PodState::Booting(BootPhase::AtGate);
+    let (own, others): (Vec<_>, Vec<_>) =
+        live.pods.iter().filter(has_run).partition(|pod| pod.name == first);
+    was_ready && (own.is_empty() || others.is_empty())
+}
+
+    /// See [`Self::is_first_newest`] for `was_first_ready`.
+    fn steps(&self, live: &Live, was_first_ready: bool) -> Result<Vec<Step>, Failure> {
         let Release { target, names, .. } = live.release();
         preconditions::require_volumes(live)?;
 
@@ -118,7 +139,10 @@ impl OldRevision {
             .done(start::brokers_ready(live.size()));
         let mut boot = kept_objects::hand_back(boot, &self.objects, live);
         if self.objects.starts_in_order()
-            && let Some(start_peers) = ordered_start::without_waiting_for_probes(live)
+            && let Some(start_peers) = ordered_start::without_waiting_for_probes(
+                live,
+                self.is_first_newest(live, was_first_ready),
+            )
         {
             let publish = publish_not_ready_addresses(target, names.headless_service());
             boot = boot.try_run(publish).action(start_peers);
@@ -201,7 +225,9 @@ impl Fallback for OldRevision {
                 bail!("another restart would lose transient messages: {transient}");
             }
         }
-        Ok(self.steps(&live)?)
+
+        let first = (live.target().first_pod(), PodState::Ready);
+        Ok(self.steps(&live, run.plan.running_pods.contains(&first))?)
     }
 
     fn alternative(&self, profile: &str) -> Text {
@@ -229,7 +255,7 @@ pub(crate) fn abandon(context: &Context, live: &Live, revision: u64) -> Result<P
         let recover = mqctl!["recover", name].comment("if that broker can't start");
         only_forward(name, &reason.to_string()).hint(recover)
     })?;
-    let mut steps = old.steps(live)?;
+    let mut steps = old.steps(live, false)?;
 
     let pods = working_pods(live);
     if !pods.is_empty() {

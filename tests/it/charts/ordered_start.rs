@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::fixtures::brokers::with_pod_prefix;
 use crate::fixtures::charts::{external_release, use_external_chart};
-use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::cluster::{edit_object, stateful_set_with_policy};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
@@ -34,6 +34,22 @@ fn a_resumed_start_creates_the_peers_only_if_that_is_safe() {
 
         let run = world.run(&["start", "prodmq", "--yes", "--timeout", "2s"]);
         assert_eq!(run.stderr.contains("Started prodmq-2 early"), uses_khepri, "{run}");
+    }
+}
+
+#[test]
+fn a_stop_outlasts_a_short_grace_period() {
+    for (seconds, is_extended) in [(10, true), (30, false)] {
+        let world = World::installed();
+        edit_object(&world, "statefulset.prodmq", |set| {
+            set["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = seconds.into();
+        });
+
+        let run = world.run(&["stop", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
+        let position = |pattern| run.calls.iter().position(|call| call.fits(pattern));
+        let deletion = position("kubectl * delete * --grace-period 60 * pod/prodmq-2");
+        assert_eq!(deletion.is_some(), is_extended, "{run}");
+        assert!(deletion < position("kubectl * scale *"), "{run}");
     }
 }
 

@@ -7,6 +7,7 @@ use mqctl::helm::record::ReleaseRecord;
 use serde_json::{Value, json};
 
 use super::without_secrets;
+use crate::fixtures::brokers::with_pod_prefix;
 use crate::fixtures::charts::{helm_record, rendered_manifest};
 use crate::fixtures::cluster::{edit_object, read_file, read_object};
 use crate::fixtures::messages::{
@@ -454,6 +455,43 @@ fn an_expired_login_says_that_the_brokers_may_be_stopped() {
         let world = world.copy();
         world.run(command).assert_exit(0);
         assert_settled_on(&world, chart);
+    }
+}
+
+#[test]
+fn going_back_starts_the_peers_of_a_waiting_broker_only_if_it_is_the_newest() {
+    for is_newest in [true, false] {
+        let world = on_bitnami();
+        world.run_killed("kill/after", HELM_UPGRADE, &SWITCH);
+        if !is_newest {
+            for pod in PODS {
+                edit_object(&world, &format!("pod.{pod}"), |it| {
+                    it["status"] = objects::running(false)
+                });
+            }
+        }
+
+        // The old chart only creates the first pod, whose broker saw none of the others stop.
+        PODS[1..].iter().for_each(|pod| world.remove(&format!("previous/pod.{pod}")));
+        world.write(
+            "previous/pod.prodmq-0",
+            &objects::pod(PODS[0], &objects::running(false)).to_string(),
+        );
+        let waiting = "Waiting for Mnesia tables for 30000 ms, 9 retries left";
+        world.write("previous/log.prodmq-0", &with_pod_prefix(PODS[0], waiting));
+        world.answer(
+            "*mqctl_cluster:evidence*",
+            &json!({"running": false, "khepri": false, "downs": []}),
+        );
+        world.respond("kubectl * create *pod-index*", 0, "{}", "");
+
+        let run = world.run(&with_release_name(&ABANDON));
+        assert!(rolls_back(&run), "{run}");
+        assert_eq!(
+            run.calls.iter().any(|call| call.stdin.contains("pod-index")),
+            is_newest,
+            "{run}"
+        );
     }
 }
 
