@@ -39,7 +39,7 @@ pub(crate) struct Deploy {
     pods: CurrentPods,
     /// The permissions that the user is known to be missing.
     denied: Vec<String>,
-    /// The dropped objects that Helm has been told to keep, as `Kind/name`.
+    /// The dropped objects that Helm won't delete, as `Kind/name`.
     kept: Vec<String>,
     has_passed_gate: bool,
 }
@@ -49,6 +49,8 @@ enum ValuesSource {
     Profile,
     /// Helm's record of the release, which anyone in the namespace can forge.
     Record,
+    /// A profile that was drafted from that record.
+    Draft,
 }
 
 impl Deploy {
@@ -107,10 +109,9 @@ impl Deploy {
         Self { data: self.data.with_statuses(statuses), ..self }
     }
 
-    /// For another chart, after earlier steps have deleted the StatefulSet. Its profile was drafted
-    /// from Helm's record.
+    /// For another chart, after earlier steps have deleted the StatefulSet.
     pub(crate) fn switching_charts(self, kept: Vec<String>) -> Self {
-        Self { data: self.data.for_new_stateful_set(), source: ValuesSource::Record, kept, ..self }
+        Self { data: self.data.for_new_stateful_set(), source: ValuesSource::Draft, kept, ..self }
     }
 
     /// See [`Op::restarting`].

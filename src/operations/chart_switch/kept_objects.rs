@@ -23,6 +23,8 @@ pub(super) struct KeptObjects {
     existing: Vec<OldObject>,
     /// Helm can't delete these, but it can't roll them back either.
     unreadable: Vec<String>,
+    /// All of the above, and the ones that only exist in Helm's record. Each as `Kind/name`.
+    pub(super) titles: Vec<String>,
 }
 
 impl KeptObjects {
@@ -30,7 +32,8 @@ impl KeptObjects {
         let mut dropped = candidates(switch.deployed, switch.live.target());
         dropped.retain(|object| switch.next.find(&object.title).is_none());
 
-        let mut kept = Self::default();
+        let titles = dropped.iter().map(|object| object.title.clone()).collect();
+        let mut kept = Self { titles, ..Self::default() };
         for object in dropped {
             let subjects = [format!("{}/{}", object.resource, object.name)];
             let found = tools.read(&kubectl::get(&object.place, &subjects));
@@ -47,11 +50,6 @@ impl KeptObjects {
     pub(super) fn risk(&self) -> Option<Omission> {
         let object = self.unreadable.first()?;
         Some(Omission::risky(format!("going back needs a user who can read `{object}`")))
-    }
-
-    /// Each as `Kind/name`.
-    pub(super) fn titles(&self) -> Vec<String> {
-        self.existing.iter().map(|object| object.title.clone()).collect()
     }
 
     pub(super) fn steps(&self, target: &Target) -> Vec<Step> {
