@@ -83,7 +83,9 @@ fn relies_on_record(
 ) -> bool {
     match deploy.source {
         ValuesSource::Profile => review.deletions.iter().any(Privilege::is_outside_namespace),
-        ValuesSource::Record | ValuesSource::Draft => !approval.concerns(context, Some(review)).is_empty(),
+        ValuesSource::Record | ValuesSource::Draft => {
+            !approval.concerns(context, Some(review)).is_empty()
+        }
     }
 }
 

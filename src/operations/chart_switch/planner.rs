@@ -150,7 +150,8 @@ fn replace_chart(context: &Context, input: &SwitchInput<'_>, values: &Value) -> 
     }
 
     let chart = new.profile.chart_source(&context.cache()?);
-    let deploy = Deploy::of_profile(new, live, &chart, values).switching_charts(kept.titles.clone());
+    let deploy =
+        Deploy::of_profile(new, live, &chart, values).switching_charts(kept.titles.clone());
 
     let mut steps = kept.steps(&new.target);
     steps.extend(shut_down(live, &Shutdown::Redeploy)?);

@@ -100,25 +100,27 @@ impl OldRevision {
         Ok(())
     }
 
-/// Whether no broker can have newer metadata than the first one. The pods only tell what has run on
-/// the new chart if mqctl has watched them since that broker `was_ready`.
-fn is_first_newest(&self, live: &Live, was_ready: bool) -> bool {
-    let first = live.target().first_pod();
-    if live.ready().any(|pod| pod == first) {
-        return true;
-    }
-    let is_before_helm = live.release.get().is_some_and(|it| it.revision == self.number.to_string());
-    if is_before_helm || has_old_stateful_set(live) {
-        return live.journal.orderly_shutdown.is_some();
-    }
+    /// Whether no broker can have newer metadata than the first one. The pods only tell what has run on
+    /// the new chart if mqctl has watched them since that broker `was_ready`.
+    fn is_first_newest(&self, live: &Live, was_ready: bool) -> bool {
+        let first = live.target().first_pod();
+        if live.ready().any(|pod| pod == first) {
+            return true;
+        }
+        let is_before_helm =
+            live.release.get().is_some_and(|it| it.revision == self.number.to_string());
+        if is_before_helm || has_old_stateful_set(live) {
+            return live.journal.orderly_shutdown.is_some();
+        }
 
-    // The others can only get ahead of it by booting with it, and then outliving it.
-    let has_run =
-        |pod: &&BrokerPod| pod.has_started() && pod.state != PodState::Booting(BootPhase::AtGate);
-    let (own, others): (Vec<_>, Vec<_>) =
-        live.pods.iter().filter(has_run).partition(|pod| pod.name == first);
-    was_ready && (own.is_empty() || others.is_empty())
-}
+        // The others can only get ahead of it by booting with it, and then outliving it.
+        let has_run = |pod: &&BrokerPod| {
+            pod.has_started() && pod.state != PodState::Booting(BootPhase::AtGate)
+        };
+        let (own, others): (Vec<_>, Vec<_>) =
+            live.pods.iter().filter(has_run).partition(|pod| pod.name == first);
+        was_ready && (own.is_empty() || others.is_empty())
+    }
 
     /// See [`Self::is_first_newest`] for `was_first_ready`.
     fn steps(&self, live: &Live, was_first_ready: bool) -> Result<Vec<Step>, Failure> {

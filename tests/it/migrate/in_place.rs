@@ -427,8 +427,7 @@ fn never_overwrites_a_config_map_of_the_user() {
 #[test]
 fn a_denied_request_brings_the_stopped_brokers_back() {
     let world = on_bitnami();
-    let refusal =
-        "Error from server (Forbidden): User \"ci\" cannot delete resource \"statefulsets\"";
+    let refusal = "statefulsets.apps \"prodmq\" is forbidden: User \"ci\" cannot delete it";
     world.respond("kubectl * delete * statefulset/prodmq*", 1, "", refusal);
 
     let run = world.run(&SWITCH).assert_exit(77);

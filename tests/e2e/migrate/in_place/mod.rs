@@ -16,9 +16,10 @@ use crate::families::plain_helm::{self, assert_hidden};
 use crate::harness::environment::{BITNAMI_IMAGE, Helm};
 use crate::harness::family::Family;
 use crate::harness::findings::{DOCTOR, problems};
+use crate::harness::nodes::signal_broker;
 use crate::harness::outage::BOOT;
 use crate::harness::runner::Test;
-use crate::harness::running::RunResult;
+use crate::harness::running::{RunResult, becomes};
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World, merge};
 
@@ -38,6 +39,9 @@ pub(super) fn tests() -> Vec<Test> {
             .needs_version("4.2.5"),
         Setup::family(Family::Stable, Helm::Three, 2)
             .test("switch the stable chart", |world| mirrored_pair(world))
+            .long(),
+        Setup::family(Family::Stable, Helm::Three, 3)
+            .test("switch back after a hard stop", |world| back_after_a_hard_stop(world))
             .long(),
         with_own_image(Helm::Four, 1).test("switch, killed", |world| killed::run(world)).long(),
         with_own_image(Helm::Three, 1).test("ordinary after a switch", afterward::run).long(),
@@ -65,6 +69,40 @@ fn mirrored_pair(world: &World) {
         let mirrors = namespace.shell("mq-0", "rabbitmqctl list_queues synchronised_slave_pids");
         mirrors.matches("rabbit@").count() == 2
     });
+}
+
+/// The old brokers are killed before the first one has seen the others stop, so it won't boot alone.
+fn back_after_a_hard_stop(world: &World) {
+    install(world, Family::Stable, json!({}));
+    let old_profile = plain_helm::take_over(world);
+    let ledger = Ledger::open(world);
+    drop(ledger.start_traffic());
+
+    mqctl(world, &["migrate", NAME, "--chart", "builtin"]).expect(64);
+    let draft = failing_in("mq-0", &profile_file(world, "mq.yaml.draft"));
+    fs::write(world.work().join("profiles/mq.yaml.draft"), draft).unwrap();
+
+    let run = world.start(&SWITCH);
+    let until_stopping = |pod: &str| {
+        let grace =
+            || world.namespace.object("pod", pod)["metadata"]["deletionGracePeriodSeconds"].clone();
+        assert!(becomes(BOOT, || grace() == 60), "{}", run.stderr());
+    };
+    until_stopping("mq-2");
+    run.signal("STOP");
+    ["mq-1", "mq-0"].iter().for_each(|pod| signal_broker(world, pod, "STOP"));
+    run.signal("CONT");
+
+    for pod in ["mq-1", "mq-0"] {
+        until_stopping(pod);
+        world.namespace.kubectl(&["delete", "pod", pod, "--now", "--wait=false"]);
+    }
+
+    let ran = run.wait(3 * BOOT);
+    println!("{}", ran.stderr);
+    ran.expect(78).assert_stderr(&["mqctl rolled the change back, and all"]);
+    assert_on_old_chart(world, &old_profile);
+    assert_eq!(ledger.audit(&Loss::default()), [""; 0]);
 }
 
 fn fail_and_then_switch(world: &World, ledger: &Ledger, failing_pod: &str) {
