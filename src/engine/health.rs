@@ -8,6 +8,8 @@ use anyhow::Result;
 use super::execution::{Execution, timed_out};
 use super::{ExpectedHealth, Plan, StepId, Task, wait};
 use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::health;
 use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
 use crate::error::code::ErrorCode;
@@ -15,7 +17,9 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::failed_read::FailedRead;
-use crate::rabbitmq::{self, BrokerStatus, StatusQuery};
+use crate::rabbitmq::{self, BrokerStatus, StatusQuery, alarm};
+use crate::system::secret::SecretStore;
+use crate::text::printable::one_line;
 
 pub(crate) const STEP: StepId = StepId("verify the health");
 
@@ -67,6 +71,10 @@ impl Task for VerifyHealth {
                 report.problems.retain(|problem| LOCKS_CLIENTS_OUT.contains(&problem.code));
             }
 
+            // Waiting wouldn't clear an old alarm, and it must not hold up the rest of the change.
+            let is_alarm = |it: &Finding| matches!(it.code, ErrorCode::Mem | ErrorCode::DiskAlarm);
+            report.problems.retain(|problem| !(run.report.had_alarm && is_alarm(problem)));
+
             let is_healthy = report.problems.is_empty() && report.failed.is_empty();
             Ok(Some(is_healthy || persistent_problem(&report).is_some()))
         })?;
@@ -84,7 +92,9 @@ impl Task for VerifyHealth {
         if let Some(backends) = report.answers.iter().find_map(BrokerStatus::external_login) {
             run.progress.message(&rabbitmq::not_tested(&backends));
         }
-        if !expected.any_password {
+        if report.answers.iter().any(BrokerStatus::has_alarm) && !is_partial {
+            run.done_message = Some("Checked the brokers, which still have an alarm".to_owned());
+        } else if !expected.any_password {
             run.done_message = reduced_result(&expected, &report.answers, is_partial);
         }
         if prefetch.is_some() {
@@ -92,6 +102,14 @@ impl Task for VerifyHealth {
         }
         Ok(())
     }
+}
+
+/// The alarms that are on right now. Any broker knows those of the whole cluster.
+pub(super) fn fetch_alarms(context: &Context, plan: &Plan) -> Vec<String> {
+    let call = StatusQuery::default().call("", &SecretStore::default());
+    let status = call.ask(&context.tools, &plan.target, &plan.target.first_pod());
+    let alarms = status.ok().and_then(|status| status.ok()?.alarms);
+    alarms.iter().flatten().map(|term| one_line(&alarm::describe(term))).collect()
 }
 
 /// Replaces the planned result, which claims both health and a login, unless both were shown.

@@ -33,6 +33,10 @@ pub(crate) struct ExecutionReport {
     pub(crate) is_paused: bool,
     /// The failed step left something that only a rerun cleans up.
     pub(crate) is_half_done: bool,
+    /// Publishers were already blocked when the rollout began.
+    pub(crate) had_alarm: bool,
+    /// The alarms that were on at the very end of a run that restarted brokers.
+    pub(super) alarms: Vec<String>,
     pub(super) is_rolled_back: bool,
     /// How to go on despite the failure, if the user may want to.
     pub(crate) way_to_insist: Option<Text>,
@@ -71,8 +75,8 @@ pub(crate) struct ReportDocument<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     applications: Option<&'a Reconnections>,
     /// What the command prints on success, such as which applications to restart.
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    next_steps: &'a [Text],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    next_steps: Vec<&'a Text>,
     #[serde(flatten)]
     #[schemars(skip)]
     sections: BTreeMap<&'static str, Value>,
@@ -174,6 +178,19 @@ impl ExecutionReport {
         }
     }
 
+    /// The plan's closing lines, except for those that this run has proven wrong.
+    pub(super) fn next_steps<'a>(&self, plan: &'a Plan) -> Vec<&'a Text> {
+        // They would suggest success even though messages or queues are missing.
+        if self.failed.is_some() || self.has_losses() {
+            return Vec::new();
+        }
+
+        // During an alarm, or if an application is missing, the instructions still apply.
+        let is_all_clear = self.outcome() == ExitCode::Success && self.alarms.is_empty();
+        let all_clear = [ready_line(&plan.target), recovered_line(plan.profile_name())];
+        plan.next_steps.iter().filter(|line| is_all_clear || !all_clear.contains(line)).collect()
+    }
+
     pub(crate) fn document<'a>(&'a self, plan: &'a Plan) -> ReportDocument<'a> {
         let failed = self.failed.as_ref().map(|(title, error)| FailedStep {
             title,
@@ -195,7 +212,7 @@ impl ExecutionReport {
             absent,
             comparison: self.comparison.as_ref().map(Comparison::data_check),
             applications: self.reconnections.as_ref(),
-            next_steps: if self.outcome().is_done() { &plan.next_steps } else { &[] },
+            next_steps: self.next_steps(plan),
             sections: sections.map(|Section(key, value)| (key, value)).collect(),
         }
     }

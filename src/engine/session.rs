@@ -14,10 +14,10 @@ use super::deploy::gate;
 use super::execution::Execution;
 use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
-use super::report::{ExecutionReport, TaskOutput, ready_line, recovered_line};
+use super::report::{ExecutionReport, TaskOutput, ready_line};
 use super::roll_call::RollCall;
 use super::{
-    Impact, Plan, PlanRun, StepId, chart_review, dead_letters, fallback, gitops, guard,
+    Impact, Plan, PlanRun, StepId, chart_review, dead_letters, fallback, gitops, guard, health,
     kept_secrets, outdated, ownership, run,
 };
 use crate::context::Context;
@@ -26,7 +26,7 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
 use crate::system::parallel;
 use crate::system::secret::SecretStore;
-use crate::text::command_name;
+use crate::text::{command_name, mqctl};
 use crate::ui::output;
 use crate::ui::progress::Progress;
 use crate::ui::prompt::Interactivity;
@@ -297,6 +297,13 @@ impl Context {
             if !self.interrupted() {
                 run.journals.forget_baselines(&report);
             }
+
+            // The health check may be minutes old by now, and the load has only just come back.
+            let says_ready =
+                report.failed.is_none() && plan.next_steps.contains(&ready_line(&plan.target));
+            if says_ready && (plan.stops_running_broker() || report.had_alarm) {
+                report.alarms = health::fetch_alarms(self, plan);
+            }
         }
         Ok(report)
     }
@@ -363,16 +370,8 @@ impl Context {
                 output::print_result(report.absent.page(plan.profile_name()));
             }
 
-            // The next steps would suggest success even though messages or queues are missing.
-            if !report.has_losses() {
-                // If an application is missing, the instructions still apply, but an error follows.
-                let is_success = report.outcome() == ExitCode::Success;
-                let all_clear = [ready_line(&plan.target), recovered_line(plan.profile_name())];
-                for line in &plan.next_steps {
-                    if is_success || !all_clear.contains(line) {
-                        output::print_result(line.clone());
-                    }
-                }
+            for line in report.next_steps(plan) {
+                output::print_result(line.clone());
             }
         }
         Self::print_problems(plan, report)
@@ -387,6 +386,11 @@ impl Context {
             if let Some(hint) = task.hint(plan.profile_name()) {
                 output::print_hint(hint);
             }
+        }
+
+        report.alarms.iter().for_each(output::print_warning);
+        if !report.alarms.is_empty() {
+            output::print_hint(mqctl!["doctor", plan.profile_name()].comment("shows the fix"));
         }
 
         let outcome = report.outcome();

@@ -68,6 +68,10 @@ impl ServiceLevel {
         self.memory.has_alarm
     }
 
+    pub(crate) fn has_alarm(&self) -> bool {
+        self.memory.has_alarm || self.disk.has_alarm
+    }
+
     /// Whether the present memory use is above the earlier watermark.
     pub fn needs_more_memory_than(&self, before: &Self) -> bool {
         self.memory.bytes.zip(before.memory.limit).is_some_and(|(used, limit)| used > limit)
@@ -85,6 +89,9 @@ pub(crate) struct Resource {
     pub(crate) bytes: Option<u64>,
     pub(crate) limit: Option<u64>,
     pub(crate) has_alarm: bool,
+    /// At any time since the boot. This comes from the broker's log, if that was read.
+    #[serde(skip)]
+    pub(crate) had_alarm: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

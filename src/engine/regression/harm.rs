@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::service_level::{
-    Intended, LoginStage, RefusedClient, Restriction, ServiceLevel,
+    Intended, LoginStage, RefusedClient, Resource, Restriction, ServiceLevel,
 };
 use crate::rabbitmq::versions::Series;
 use crate::text::numbers::format_number;
@@ -53,17 +53,19 @@ impl Harm {
         Self { kind, detail, restriction: None, is_explained_by_load: false }
     }
 
-    /// How long it must last to count. Clients are affected in the meantime.
-    pub(super) fn patience(&self) -> Duration {
-        Duration::from_secs(match self.kind {
+    /// How long it must last to count, if at all. Clients are affected in the meantime.
+    pub(super) fn patience(&self) -> Option<Duration> {
+        let seconds = match self.kind {
             // Catching up with the other brokers takes memory and disk space for a while.
             _ if self.is_explained_by_load => 60,
+            // The old limit wouldn't have raised it, so it will be back.
+            HarmKind::DiskAlarm | HarmKind::MemoryAlarm => return None,
             HarmKind::Isolation | HarmKind::StoppedVhost => 30,
-            HarmKind::MemoryAlarm => 10,
             // Unlike a refusal, a timeout may only mean that the broker is busy.
             HarmKind::Listener | HarmKind::Login if self.restriction.is_none() => 10,
             _ => 2,
-        })
+        };
+        Some(Duration::from_secs(seconds))
     }
 }
 
@@ -107,8 +109,7 @@ impl<'a> Baseline<'a> {
         }
 
         // Publishers that were blocked all along haven't lost anything to the load.
-        let was_blocked = self.cluster.values().any(|it| it.memory.has_alarm || it.disk.has_alarm);
-        if was_blocked || !self.is_own {
+        if self.cluster.values().any(ServiceLevel::has_alarm) || !self.is_own {
             harms.retain(|harm| !harm.is_explained_by_load);
         }
 
@@ -118,14 +119,24 @@ impl<'a> Baseline<'a> {
         harms.into_iter().collect()
     }
 
-    fn disk_alarm(&self, now: &ServiceLevel) -> Option<Harm> {
-        if !now.disk.has_alarm || self.broker.disk.has_alarm {
-            return None;
-        }
+    /// Whether the change has brought an alarm closer. The disk limit often grows along with the
+    /// memory, which doesn't matter while there's plenty of room.
+    pub(super) fn has_tighter_limit(&self, now: &ServiceLevel) -> bool {
+        let has_less_memory =
+            now.memory.limit.zip(self.broker.memory.limit).is_some_and(|(new, old)| new < old);
+        let needs_more_disk =
+            now.disk.limit.zip(self.broker.disk.limit).is_some_and(|(new, old)| {
+                new > old && now.disk.bytes.is_none_or(|free| free / 2 < new)
+            });
+        has_less_memory || needs_more_disk
+    }
 
+    fn disk_alarm(&self, now: &ServiceLevel) -> Option<Harm> {
         let (free, limit, old_limit) = (now.disk.bytes?, now.disk.limit?, self.broker.disk.limit?);
+        let alarm = new_alarm(&self.broker.disk, &now.disk, limit > old_limit)?;
+
         let detail = format!(
-            "disk alarm: {} is free, and {}",
+            "disk {alarm}: {} is free, and {}",
             format_bytes(free),
             threshold(limit, old_limit)
         );
@@ -134,14 +145,12 @@ impl<'a> Baseline<'a> {
     }
 
     fn memory_alarm(&self, now: &ServiceLevel) -> Option<Harm> {
-        if !now.has_memory_alarm() || self.broker.has_memory_alarm() {
-            return None;
-        }
-
         let (used, limit, old_limit) =
             (now.memory.bytes?, now.memory.limit?, self.broker.memory.limit?);
+        let alarm = new_alarm(&self.broker.memory, &now.memory, limit < old_limit)?;
+
         let detail = format!(
-            "memory alarm: {} is in use, and {}",
+            "memory {alarm}: {} is in use, and {}",
             format_bytes(used),
             threshold(limit, old_limit)
         );
@@ -236,6 +245,18 @@ fn refused_client(RefusedClient { client, refusal }: &RefusedClient) -> Harm {
     let detail =
         format!("`{}` was connected to port {}, but {}", client.user, client.port, refusal.reason);
     Harm { restriction: refusal.restriction, ..Harm::new(HarmKind::Login, detail) }
+}
+
+/// What to call the alarm, if there's a new one. One that has cleared only counts under a tighter
+/// limit, because any broker may raise one briefly while it catches up.
+fn new_alarm(before: &Resource, now: &Resource, is_tighter: bool) -> Option<&'static str> {
+    if before.has_alarm {
+        None
+    } else if now.has_alarm {
+        Some("alarm")
+    } else {
+        (now.had_alarm && is_tighter).then_some("alarm since the boot, though not right now")
+    }
 }
 
 fn threshold(limit: u64, old_limit: u64) -> String {

@@ -7,8 +7,10 @@ use anyhow::Result;
 
 use super::execution::Execution;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::read::Read;
 use crate::kube::tools::Tools;
 use crate::profile::Release;
+use crate::rabbitmq::alarm;
 use crate::rabbitmq::broker::Call;
 use crate::rabbitmq::service_level::{self, LoginStage, Restriction, ServiceLevel};
 use crate::system::clock::{self, Stopwatch};
@@ -25,9 +27,11 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// How long a broker may stay silent before it counts as unmeasured.
 const MAX_SILENCE: Duration = Duration::from_secs(15);
 
-/// Ends the observation of a broker whose problems keep changing. It's longer than any of them has
-/// to last.
+/// A broker whose problems keep changing for this long is worse, even if none of them has lasted.
 const MAX_OBSERVATION: Duration = Duration::from_secs(150);
+
+/// Enough to reach back to the boot, despite a few lines for each client that reconnects.
+const LOG_LINES: u32 = 20_000;
 
 const LISTED: usize = 5;
 
@@ -41,6 +45,16 @@ pub(crate) fn measure(
     let call = service_level::baseline(&release.profile.credentials.username, secrets);
     let answers = call.ask_each(tools, &release.target, pods, secrets)?;
     Ok(answers.into_iter().filter_map(|(pod, answer)| Some((pod, answer.ok()??))).collect())
+}
+
+pub(crate) enum Verdict {
+    /// With a tighter limit, the broker may still raise an alarm once it has its load back.
+    Good {
+        has_tighter_limit: bool,
+    },
+    Worse(Regression),
+    /// There's nothing to compare, which neither clears the change nor counts against it.
+    Unknown,
 }
 
 #[derive(Debug)]
@@ -59,19 +73,18 @@ pub(crate) struct Judge<'a> {
 
 impl Judge<'_> {
     /// Watches a booted broker until it serves as before, or a problem has lasted. That's a single
-    /// call if all is well. `witness` is a broker that the change can't have harmed: it still has the
-    /// old revision, or has already passed.
-    pub(crate) fn find(
+    /// call if all is well. `witness` is a broker that the change is known not to have harmed.
+    pub(crate) fn verdict(
         &self,
         run: &Execution<'_>,
         pod: &str,
         witness: Option<&str>,
-    ) -> Result<Option<Regression>> {
+    ) -> Result<Verdict> {
         let Some(baseline) = self.baseline(pod) else {
             run.progress.message(&format!(
                 "warning: can't judge {pod}, because no broker could be measured before the change"
             ));
-            return Ok(None);
+            return Ok(Verdict::Unknown);
         };
         let call = self.call(run, &baseline);
 
@@ -79,22 +92,28 @@ impl Judge<'_> {
         let mut last_answer = observation;
         let mut first_seen: BTreeMap<HarmKind, Stopwatch> = BTreeMap::new();
 
-        while observation.elapsed() < MAX_OBSERVATION {
-            if let Some(now) = self.ask(run, &call, [pod])?.pop() {
+        loop {
+            if let Some(mut now) = self.ask(run, &call, [pod])?.pop() {
+                let has_tighter_limit = baseline.has_tighter_limit(&now);
+                if has_tighter_limit {
+                    self.add_past_alarms(run, pod, &mut now);
+                }
+
                 let mut harms = baseline.harms(&now);
                 self.drop_unrelated(run, &call, pod, witness, &mut harms)?;
                 if harms.is_empty() {
-                    return Ok(None);
+                    return Ok(Verdict::Good { has_tighter_limit });
                 }
 
-                // However slow the call was, a single sighting is never enough.
+                // However slow the call was, a harm that has to last needs a second sighting.
                 let has_lasted = |harm: &Harm| {
-                    let patience = harm.patience().min(run.plan.timeout);
+                    let Some(patience) = harm.patience() else { return true };
+                    let patience = patience.min(run.plan.timeout);
                     first_seen.get(&harm.kind).is_some_and(|it| it.elapsed() >= patience)
                 };
                 harms.sort_by_key(|harm| !has_lasted(harm));
-                if has_lasted(&harms[0]) {
-                    return Ok(Some(self.report(pod, &harms)));
+                if has_lasted(&harms[0]) || observation.elapsed() >= MAX_OBSERVATION {
+                    return Ok(Verdict::Worse(self.report(pod, &harms)));
                 }
 
                 last_answer = Stopwatch::start();
@@ -110,7 +129,20 @@ impl Judge<'_> {
 
         run.progress
             .message(&format!("warning: could not tell whether {pod} serves clients as before"));
-        Ok(None)
+        Ok(Verdict::Unknown)
+    }
+
+    /// A broker at its limit goes in and out of the alarm, and only its log remembers that.
+    fn add_past_alarms(&self, run: &Execution<'_>, pod: &str, now: &mut ServiceLevel) {
+        let log = run.context.tools.read_log(&self.release.target, pod, LOG_LINES, false);
+        let Read::Found(log) = log else {
+            let warning = format!("warning: could not check the log of {pod} for earlier alarms");
+            return run.progress.message(&warning);
+        };
+
+        let resources = alarm::raised_by(pod, &log);
+        now.memory.had_alarm = resources.contains("memory");
+        now.disk.had_alarm = resources.contains("disk");
     }
 
     fn baseline(&self, pod: &str) -> Option<Baseline<'_>> {

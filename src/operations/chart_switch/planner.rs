@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::forecast::lint;
 use crate::engine::execution::Execution;
-use crate::engine::regression::{self, Judge};
+use crate::engine::regression::{self, Judge, Verdict};
 use crate::engine::report::ready_line;
 use crate::engine::{Condition, Deploy, Plan, Step, StepId, Task, Verb, chart_review};
 use crate::helm::HelmRelease;
@@ -237,7 +237,7 @@ impl Task for CompareService {
         let judge = Judge { release: &self.0, before, intended };
 
         for pod in self.0.names.pods.iter().filter(|pod| before.contains_key(*pod)) {
-            if let Some(regression) = judge.find(run, pod, None)? {
+            if let Verdict::Worse(regression) = judge.verdict(run, pod, None)? {
                 return Err(regression.failure.into());
             }
         }

@@ -45,8 +45,7 @@ pub(super) fn is_paced(change: &ReleaseChange<'_>) -> bool {
     let ChangeRequest { release, state, .. } = *change.request;
     let transition = change.transition;
     let Some(set) = &state.stateful_set else { return false };
-    let has_other_owner = release.target.has_operator || !state.git_syncs.is_empty();
-    if (has_other_owner && !set.is_paused) || transition.recreates_set {
+    if (rollout::has_other_owner(state) && !set.is_paused) || transition.recreates_set {
         return false;
     }
 

@@ -13,7 +13,7 @@ use crate::live::refusals::{refusal, require_running_set};
 use crate::live::state::BrokerPod;
 use crate::operations::brokers::login::log_in;
 use crate::operations::brokers::rollout;
-use crate::operations::brokers::start::withdraw_announcement;
+use crate::operations::brokers::start::{brokers_ready, withdraw_announcement};
 use crate::profile::Release;
 use crate::text::{mqctl, plurals};
 
@@ -62,7 +62,7 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
 
     let mut steps = Vec::from_iter(withdraw_announcement(live));
     steps.push(record(target, &pending, resumes));
-    steps.push(rollout::restart(live, step, &pods, resumes)?);
+    steps.push(rollout::restart(live, step, &pods, resumes)?.done(brokers_ready(live.size())));
     steps.push(log_in(release));
 
     let action = if resumes { "Finish restarting" } else { "Restart" };

@@ -1,11 +1,15 @@
 //! Edits with which a broker boots, but no longer serves its clients.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use crate::drill::ledger::{Ledger, Loss};
 use crate::harness::amqp::Broker;
 use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::family::Family;
+use crate::harness::messages::{drain, with_messages};
+use crate::harness::outage::BOOT;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
@@ -41,7 +45,71 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::family(Family::Bitnami, Helm::Four, 3)
             .test("three harmful edits, bitnami, Helm 4", three)
             .long(),
+        Setup::builtin(Helm::Four, KHEPRI, 2)
+            .test("unseen harm: a restart, built-in", restart_stops)
+            .long(),
+        Setup::family(Family::Bitnami, Helm::Three, 2)
+            .test("unseen harm: a restart, bitnami", restart_stops)
+            .long(),
+        Setup::builtin(Helm::Four, KHEPRI, 2)
+            .test("unseen harm: a brief alarm", brief_alarm_is_rolled_back)
+            .long(),
     ]
+}
+
+/// Somebody has edited the configuration, which only a new pod reads.
+fn restart_stops(world: &mut World) {
+    const RESTART: [&str; 3] = ["restart", NAME, "--yes"];
+    const EDIT: &str = "\ndisk_free_limit.absolute = 900000GB\n";
+
+    let password = with_messages(world);
+    let namespace = &world.namespace;
+    let pods = namespace.pods();
+
+    let is_builtin = namespace.names("configmaps").iter().any(|name| name.ends_with("mq-config"));
+    let (kind, key) = if is_builtin {
+        ("configmap", "90-configuration.conf")
+    } else {
+        ("secret", "rabbitmq.conf")
+    };
+    let working = namespace.object(kind, "mq-config")["data"][key].clone();
+    let text = working.as_str().unwrap_or_default();
+    let edited = if is_builtin {
+        format!("{text}{EDIT}")
+    } else {
+        STANDARD.encode([STANDARD.decode(text).unwrap(), EDIT.into()].concat())
+    };
+    namespace.patch(&format!("{kind}/mq-config"), &json!({"data": {key: edited}}));
+
+    let ran = world.mqctl(&RESTART).expect(78).assert_stderr(&["disk alarm", "undo that edit"]);
+    println!("{}", ran.stderr);
+    assert_eq!(namespace.pods()[0], pods[0]);
+
+    namespace.patch(&format!("{kind}/mq-config"), &json!({"data": {key: working}}));
+    println!("{}", world.mqctl(&RESTART).expect(0).everything());
+    world.assert_healthy();
+    drain(world, &password);
+}
+
+/// The alarm is over before mqctl looks again.
+fn brief_alarm_is_rolled_back(world: &mut World) {
+    const ALARM: &str = "true = rabbit:is_running(), \
+        0.55 = vm_memory_monitor:get_vm_memory_high_watermark(), \
+        vm_memory_monitor:set_vm_memory_high_watermark(0.01), \
+        vm_memory_monitor:set_vm_memory_high_watermark(0.55).";
+
+    let password = with_messages(world);
+    world.set_field("/configuration", json!("vm_memory_high_watermark.relative = 0.55"));
+
+    let upgrade = world.start(&["upgrade", NAME, "--yes"]);
+    world.namespace.until("mq-1 has raised an alarm", BOOT, |namespace| {
+        let mut raise = namespace.command(&["exec", "mq-1", "--", "rabbitmqctl", "eval", ALARM]);
+        World::run(&mut raise).code == Some(0)
+    });
+
+    let ran = upgrade.wait(3 * BOOT).expect(78);
+    println!("{}", ran.assert_stderr(&["memory alarm", "all brokers are ready again"]).stderr);
+    drain(world, &password);
 }
 
 fn none_stays(world: &mut World, edits: &[Edit]) {

@@ -124,7 +124,7 @@ fn an_alarm_that_the_load_explains_pauses_until_it_clears() {
     world.write("with-change.prodmq-2", &json!({"memory": memory}).to_string());
 
     for _ in 0..2 {
-        let run = world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
+        let run = world.run(&IMPATIENT).assert_exit(75);
         assert!(run.stderr.contains("plain Helm won't finish it"), "{run}");
         assert_eq!(restarts(&world), "2 new");
     }
@@ -132,6 +132,117 @@ fn an_alarm_that_the_load_explains_pauses_until_it_clears() {
     world.object("service-level.prodmq-2", &json!({}));
     world.assert_completes(&UPGRADE);
     assert_eq!(restarts(&world), "2 new, 1 new, 0 new");
+}
+
+/// The alarm is off whenever mqctl asks.
+fn with_memory_threshold(mebibytes: u64) -> World {
+    let world = good_change();
+    let memory = json!({"memory": {"bytes": 200 << 20, "limit": mebibytes << 20}});
+    for pod in PODS {
+        world.write(&format!("with-change.{pod}"), &memory.to_string());
+    }
+    world
+}
+
+const ALARM_LOG: &str = "\
+[pod/prodmq-2/rabbitmq] 2026-11-22 08:57:20.1+00:00 [info] <0.1.0> Starting RabbitMQ 4.3.6
+[pod/prodmq-2/rabbitmq] 2026-11-22 08:57:21.1+00:00 [warning] <0.2.0> \
+memory resource limit alarm set on node 'rabbit@prodmq-2'.
+";
+const IMPATIENT: [&str; 5] = ["upgrade", "prodmq", "--yes", "--timeout", "1s"];
+
+#[test]
+fn a_past_alarm_only_counts_under_a_lowered_limit() {
+    for (threshold, code, expected) in [(210, 78, "2 new, 2 old"), (600, 0, "2 new, 1 new, 0 new")]
+    {
+        let world = with_memory_threshold(threshold);
+        world.write("cluster/log.prodmq-2", ALARM_LOG);
+
+        let run = world.run(&IMPATIENT).assert_exit(code);
+        assert_eq!(run.stderr.contains("memory alarm since the boot"), code == 78, "{run}");
+        assert_eq!(restarts(&world), expected);
+    }
+
+    with_memory_threshold(210).run(&IMPATIENT).assert_exit(0);
+}
+
+#[test]
+fn a_lowered_limit_is_watched_until_the_rollout_ends() {
+    let world = with_memory_threshold(210);
+    let last_restart = r#"kubectl * patch statefulset *"partition":0*"#;
+    world.respond_after(last_restart, "* logs --selector prodmq-2 *", 0, ALARM_LOG, "");
+
+    let run = world.run(&IMPATIENT).assert_exit(78);
+    assert!(run.stderr.contains("`prodmq-2` restarted, but"), "{run}");
+    assert_eq!(revisions(&world), ["old"; 3]);
+}
+
+#[test]
+fn an_old_alarm_blocks_nothing_but_the_all_clear() {
+    let world = good_change();
+    let disk = json!({"disk": {"bytes": 1 << 20, "limit": 1 << 30, "hasAlarm": true}});
+    world.object("service-level-before.prodmq-0", &disk);
+    world.write("with-change.prodmq-0", &disk.to_string());
+    let mut status = read(&world, "answer.prodmq-0");
+    status["alarms"] = json!(["{resource_limit,disk,rabbit@prodmq-0}"]);
+    world.object("answer.prodmq-0", &status);
+    world.chart("answer.prodmq-0", &status);
+
+    let run = world.run(&IMPATIENT).assert_exit(0);
+    assert_eq!(restarts(&world), "2 new, 1 new, 0 new");
+    assert!(!run.stdout.contains("is ready") && !run.stderr.contains("is healthy"), "{run}");
+}
+
+#[test]
+fn an_alarm_after_the_health_check_replaces_the_all_clear() {
+    let world = good_change();
+    let status =
+        json!({"node": "rabbit@prodmq-0", "alarms": ["{resource_limit,memory,rabbit@prodmq-1}"]});
+    let unlock = "* delete --raw *leases*";
+    world.respond_after(unlock, "*mqctl_status:read*", 0, &format!("mqctl {status}"), "");
+
+    let run = world.run(&UPGRADE).assert_exit(0);
+    assert!(!run.stdout.contains("is ready"), "{run}");
+    assert!(run.stderr.contains("warning: memory alarm on prodmq-1"), "{run}");
+}
+
+#[test]
+fn an_unmeasured_broker_is_no_witness_and_causes_no_rollback() {
+    let refusal = json!({"restriction": "backends", "reason": "no backend accepts it"});
+    let locked_out = json!({"login": {"reached": "nothing", "refusal": refusal}});
+
+    for (last_level, code) in [(json!({}), 0), (locked_out.clone(), 78)] {
+        let world = good_change();
+        world.write("with-change.prodmq-0", &last_level.to_string());
+
+        // The other two only respond once their turn is over.
+        let last_restart = r#"kubectl * patch statefulset *"partition":0*"#;
+        for pod in ["prodmq-1", "prodmq-2"] {
+            let measure = format!("kubectl * exec * {pod} *service:measure*");
+            world.respond_after(last_restart, &measure, 0, &format!("mqctl {locked_out}"), "");
+            world.respond_after(FIRST_RESTART, &measure, 0, "mqctl null", "");
+        }
+
+        let run = world.run(&IMPATIENT).assert_exit(code);
+        assert!(run.stderr.contains("could not tell whether prodmq-1"), "{run}");
+    }
+}
+
+#[test]
+fn a_rotation_that_changes_the_template_is_paced_and_judged() {
+    let world = with_controller(World::installed());
+    let values = "values: {podAnnotations: {a: (mqctl-secret password)}}";
+    world.profile("prodmq", &format!("{PROFILE}{values}\n"));
+    world.write("with-change.prodmq-2", r#"{"listeners": []}"#);
+    let rotate = ["credentials", "rotate", "prodmq", "--confirm", "prodmq"];
+
+    world.run(&rotate).assert_exit(78);
+    assert_eq!(restarts(&world), "2 new");
+
+    world.object("service-level.prodmq-2", &json!({}));
+    world.run(&rotate).assert_exit(0);
+    assert_eq!(restarts(&world), "2 new, 1 new, 0 new");
+    assert!(!is_paused(&world));
 }
 
 #[test]

@@ -113,6 +113,11 @@ pub(crate) fn restart(
     Ok(rollout.measure(step, Intended::default()).action(rollout))
 }
 
+/// Whether the operator or a GitOps tool would undo a pause.
+pub(crate) fn has_other_owner(live: &Live) -> bool {
+    live.target().has_operator || !live.git_syncs.is_empty()
+}
+
 /// Returns the action that leaves the rest of a paused rollout to Kubernetes.
 pub(crate) fn unpause() -> Action {
     Pace::Unpaused.into()

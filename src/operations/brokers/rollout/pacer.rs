@@ -1,12 +1,15 @@
 //! The loop of a rollout. It works from what it finds in the cluster, so the same code starts a
 //! rollout, resumes one and reverses one.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use anyhow::{Error, Result};
 use strum::VariantArray;
 
 use super::{Direction, Rollout};
 use crate::engine::execution::Execution;
-use crate::engine::regression::{Intended, Judge, Regression};
+use crate::engine::regression::{Intended, Judge, Regression, Verdict};
 use crate::engine::roll_call::{self, CheckApplications};
 use crate::engine::{Condition, Task, wait};
 use crate::error::{ErrorKind, Failure, kind_of};
@@ -14,7 +17,11 @@ use crate::live::journal::{Operation, RolloutInProgress};
 use crate::live::state::{BrokerPod, BrokerSet, PodState};
 use crate::operations::brokers::kubectl::{self, Grace, Pace};
 use crate::operations::brokers::majorities::{self, Patience};
-use crate::rabbitmq::service_level::Restriction;
+use crate::rabbitmq::service_level::{Restriction, ServiceLevel};
+use crate::system::clock;
+
+/// How long the last broker gets to take on its load, before a tighter limit counts as enough.
+const SETTLING_TIME: Duration = Duration::from_secs(10);
 
 pub(super) fn run(rollout: &Rollout, run: &mut Execution<'_>) -> Result<()> {
     let journal = run.journal();
@@ -28,9 +35,11 @@ pub(super) fn run(rollout: &Rollout, run: &mut Execution<'_>) -> Result<()> {
         set,
         pods,
         replaced: Vec::new(),
-        passed: Vec::new(),
+        verdicts: BTreeMap::new(),
         lacks_broker: false,
     };
+
+    run.report.had_alarm |= pacer.record.before.values().any(ServiceLevel::has_alarm);
 
     if let Some(Operation::Restart { old_pods }) = journal.operation {
         pacer.reconfigured.extend(old_pods);
@@ -56,7 +65,15 @@ pub(super) fn run(rollout: &Rollout, run: &mut Execution<'_>) -> Result<()> {
 
     // Each broker's result has ended the spinner, and the step's own result needs one too.
     run.progress.start_step("Finishing the rollout");
-    Ok(())
+
+    // This is the last moment at which there's a way back.
+    if !pacer.with_tighter_limit().is_empty() {
+        clock::interruptible_sleep(SETTLING_TIME.min(run.plan.timeout), &|| {
+            run.context.interrupted()
+        });
+        run.context.stop_if_interrupted()?;
+    }
+    pacer.recheck_tighter_limits(run)
 }
 
 struct Pacer<'a> {
@@ -68,8 +85,8 @@ struct Pacer<'a> {
     /// Sorted by ordinal.
     pods: Vec<BrokerPod>,
     replaced: Vec<String>,
-    /// The pods in which this run has found no regression.
-    passed: Vec<String>,
+    /// By pod, for those that this run has judged.
+    verdicts: BTreeMap<String, Verdict>,
     lacks_broker: bool,
 }
 
@@ -136,9 +153,7 @@ impl Pacer<'_> {
     fn go_on_without(&mut self, run: &mut Execution<'_>, pod: &str, error: Error) -> Result<()> {
         let name = &self.rollout.release.target.release;
         let ready = self.pods.iter().filter(|it| it.state == PodState::Ready).count();
-        let has_alarm =
-            self.record.before.values().any(|it| it.memory.has_alarm || it.disk.has_alarm);
-        let costs_quorum = ready == self.pods.len() / 2 + 1 && !has_alarm;
+        let costs_quorum = ready == self.pods.len() / 2 + 1 && !run.report.had_alarm;
 
         if costs_quorum && !self.has_release_name(run) {
             let hint = format!(
@@ -196,7 +211,7 @@ impl Pacer<'_> {
         Ok(())
     }
 
-    fn wait_until_safe_to_stop(&self, run: &mut Execution<'_>, pod: &BrokerPod) -> Result<()> {
+    fn wait_until_safe_to_stop(&mut self, run: &mut Execution<'_>, pod: &BrokerPod) -> Result<()> {
         // Kubernetes wouldn't recreate an ordered pod while a lower one is down.
         let lower = self.pods.iter().take_while(|other| other.name != pod.name);
         let unready: Vec<String> =
@@ -208,6 +223,7 @@ impl Pacer<'_> {
         // This may prompt the user, so it comes before the checks whose results must be fresh.
         if self.rollout.direction != Direction::Back {
             CheckApplications.run(run)?;
+            self.recheck_tighter_limits(run)?;
         }
 
         // The broker that a bad change reached may never become a proper member.
@@ -253,26 +269,40 @@ impl Pacer<'_> {
         if self.rollout.direction != Direction::Back {
             wait::wait_for(run, &Condition::Booted(vec![pod.to_owned()]))?;
             self.require_no_regression(run, pod)?;
-            self.passed.push(pod.to_owned());
         }
 
         wait::wait_for(run, &Condition::Ready(vec![pod.to_owned()]))?;
         self.refresh(run)
     }
 
-    fn require_no_regression(&self, run: &mut Execution<'_>, pod: &str) -> Result<()> {
+    /// An alarm may only begin once a broker has caught up, and its clients are back.
+    fn recheck_tighter_limits(&mut self, run: &mut Execution<'_>) -> Result<()> {
+        self.with_tighter_limit().iter().try_for_each(|pod| self.require_no_regression(run, pod))
+    }
+
+    fn with_tighter_limit(&self) -> Vec<String> {
+        let is_tighter =
+            |verdict: &Verdict| matches!(verdict, Verdict::Good { has_tighter_limit: true });
+        self.verdicts.iter().filter(|(_, it)| is_tighter(it)).map(|(pod, _)| pod.clone()).collect()
+    }
+
+    fn require_no_regression(&mut self, run: &mut Execution<'_>, pod: &str) -> Result<()> {
         let RolloutInProgress { before, intended, .. } = &self.record;
         let judge = Judge { release: &self.rollout.release, before, intended };
 
         // If a broker that was fine until now has the same problem, the change isn't the cause.
         let witness = self.pods.iter().find(|it| {
-            let was_fine = self.record.is_untouched(it) || self.passed.contains(&it.name);
+            let was_fine = self.is_as_measured(it)
+                || matches!(self.verdicts.get(&it.name), Some(Verdict::Good { .. }));
             it.name != pod && it.is_running() && was_fine
         });
-        match judge.find(run, pod, witness.map(|it| it.name.as_str()))? {
-            Some(regression) => Err(self.stop_at(run, pod, regression)?.into()),
-            None => Ok(()),
+
+        let verdict = judge.verdict(run, pod, witness.map(|it| it.name.as_str()))?;
+        if let Verdict::Worse(regression) = verdict {
+            return Err(self.stop_at(run, pod, regression)?.into());
         }
+        self.verdicts.insert(pod.to_owned(), verdict);
+        Ok(())
     }
 
     /// Returns the failure that ends the rollout, with the way forward.
@@ -328,9 +358,13 @@ impl Pacer<'_> {
         self.set.as_ref().is_some_and(|set| set.is_newer_than(pod))
     }
 
+    /// Whether this very pod responded before the change.
+    fn is_as_measured(&self, pod: &BrokerPod) -> bool {
+        self.record.is_untouched(pod) && self.record.before.contains_key(&pod.name)
+    }
+
     fn is_broken(&self, pod: &BrokerPod) -> bool {
-        let has_responded =
-            self.record.is_untouched(pod) && self.record.before.contains_key(&pod.name);
+        let has_responded = self.is_as_measured(pod);
         let waits_for_peers = self.is_parallel() && self.record.down.contains(&pod.name);
 
         match pod.state {

@@ -3,11 +3,13 @@
 use serde_json::json;
 
 use super::planner::ACTIVATE_STEP;
+use crate::engine::regression::Intended;
 use crate::engine::{Action, Condition, Deploy, Plan, Step, Verb};
 use crate::kube::kubectl;
 use crate::live::Live;
 use crate::live::state::COPIES_ANNOTATION;
 use crate::operations::brokers::guards;
+use crate::operations::brokers::rollout::{self, Direction, Rollout};
 use crate::operations::credentials::copies::{Maintainer, PasswordCopy};
 use crate::operations::credentials::credentials_secret;
 use crate::profile::Release;
@@ -95,10 +97,22 @@ fn warn_of_old_password(plan: &mut Plan, copy: &PasswordCopy, release: &Release)
 }
 
 fn render_again(live: &Live, upgrade: Deploy) -> Step {
+    let pods = &live.names().pods;
+    let keeps_pause = live.stateful_set_spec().is_some_and(|it| it.update_strategy.is_default());
+    let is_paced = live.is_rollout_paused() || (keeps_pause && !rollout::has_other_owner(live));
+    let rollout = Rollout {
+        release: live.release().clone(),
+        is_paced,
+        announced: if is_paced { pods.clone() } else { Vec::new() },
+        was_degraded: false,
+        direction: Direction::Forward,
+    };
+
     let detail = "renders the chart with the new password; may restart the pods";
-    guards::announce_lost_data(live, Step::changes(Verb::UPGRADE, "the Helm release", detail))
-        .deploy(upgrade.restarting(&live.names().pods))
-        .wait(Condition::AllReady)
+    let mut step = Step::changes(Verb::UPGRADE, "the Helm release", detail);
+    step = rollout.measure(guards::announce_lost_data(live, step), Intended::default());
+    step = rollout.pause(step).deploy(if is_paced { upgrade } else { upgrade.restarting(pods) });
+    rollout.replace_pods(live, step).wait(Condition::AllReady)
 }
 
 /// Lists the secret values that contain the literal password. They aren't updated, because mqctl
