@@ -27,22 +27,30 @@ const FIELDS: [(&[&str], Place); 14] = [
 /// Returns advice such as ``change `values.resources` in the profile`` if the message mentions a
 /// field that a value controls.
 pub(crate) fn values_to_change(message: &str, keys: ProfileKeys) -> Option<String> {
-    let letters: String =
-        message.to_lowercase().chars().filter(char::is_ascii_alphabetic).collect();
-
-    let named = FIELDS
-        .iter()
-        .filter(|(spellings, _)| spellings.iter().any(|field| letters.contains(field)));
     let mut values: Vec<String> =
-        named.map(|(_, place)| format!("`{}`", settings::name(keys, *place))).collect();
+        places(message).map(|place| format!("`{}`", settings::name(keys, place))).collect();
     values.dedup();
 
     (!values.is_empty()).then(|| format!("change {} in the profile", values.join(" and ")))
 }
 
+pub(crate) fn names_pod_field(message: &str) -> bool {
+    places(message).next().is_some()
+}
+
+fn places(message: &str) -> impl Iterator<Item = Place> {
+    let letters: String =
+        message.to_lowercase().chars().filter(char::is_ascii_alphabetic).collect();
+    let is_named = move |spellings: &[&str]| spellings.iter().any(|it| letters.contains(it));
+    FIELDS.into_iter().filter_map(move |(spellings, place)| is_named(spellings).then_some(place))
+}
+
 /// Replaces the generic hints for a rejected object if the message mentions a field.
 pub(crate) fn advise(failure: &mut Failure, keys: ProfileKeys) {
+    // Such a refusal already has this advice, and says what to run next.
+    let has_own_advice = failure.unchanged && failure.hints.len() > 1;
     if failure.code == Some(ErrorCode::Admission)
+        && !has_own_advice
         && let Some(advice) = values_to_change(&failure.message, keys)
     {
         let hint = format!("{advice}, or ask an administrator; then run the same command again");

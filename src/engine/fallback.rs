@@ -94,7 +94,11 @@ fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Fai
     let own_hint = run.report.way_to_insist.take();
     failure.hints = vec![fallback.way_forward()];
 
-    let steps = match fallback.plan(run, failure) {
+    let planned = match run.plan.rollback_obstacle {
+        Some(obstacle) => Err(Error::msg(obstacle)),
+        None => fallback.plan(run, failure),
+    };
+    let steps = match planned {
         Ok(steps) => steps,
         Err(reason) => {
             failure.hints.push(own_hint.unwrap_or_else(|| fallback.alternative(name)));

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::chart::ResourceNames;
+use crate::chart::settings::ProfileKeys;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::lint;
@@ -39,6 +40,7 @@ pub use step::{Condition, Impact, Step};
 pub(crate) use verb::Verb;
 
 pub(crate) mod absent;
+mod admission;
 mod baselines;
 pub(crate) mod chart_review;
 mod comparison;
@@ -54,6 +56,7 @@ mod gitops;
 mod guard;
 pub(crate) mod health;
 mod helm_change;
+pub(crate) mod helper_pods;
 mod hooks;
 pub(crate) mod journal;
 pub(crate) mod kept_secrets;
@@ -119,6 +122,8 @@ pub struct Plan {
     /// Set if the plan rolls out a change to running brokers. A wait then ends as soon as it's clear
     /// that one of them won't start.
     pub(crate) fallback: Option<Arc<dyn Fallback>>,
+    /// Why the fallback must not run, whatever it says itself.
+    pub(crate) rollback_obstacle: Option<&'static str>,
     pub(crate) approval: Arc<Approval>,
     /// What Helm's records would do beyond that approval. The plan shows these, and needs the release
     /// name.
@@ -130,6 +135,8 @@ pub struct Plan {
     /// Whether the profile sets `protected: true`, or the cluster records that another profile did.
     /// If so, destructive steps must be confirmed in a terminal, and `--confirm` isn't enough.
     pub protected: bool,
+    /// How the profile spells its settings, if the release has one.
+    pub(crate) profile_keys: Option<ProfileKeys>,
     pub(crate) profile_mismatch: Option<ProfileMismatch>,
     /// The Lease that locks the release. `None` if the plan needs no lock.
     pub lease: Option<LeaseRequest>,
@@ -191,9 +198,11 @@ impl Plan {
             fallback: None,
             approval: Approval::of(release),
             concerns: Vec::new(),
+            rollback_obstacle: None,
             deploy_options: None,
             tolerance: None,
             protected: profile.protected || state.secret_annotations.is_protected,
+            profile_keys: profile.discovered.is_none().then(|| profile.keys()),
             profile_mismatch: state.profile_mismatch(profile),
             lease: Some(LeaseRequest::on(release, state)),
             operation: None,

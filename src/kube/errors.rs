@@ -218,6 +218,7 @@ const MARKERS: [(Cause, &[&str]); 14] = [
             "denied request",
             "violates podsecurity",
             " usage per ",
+            " ratio per ",
         ],
     ),
     (

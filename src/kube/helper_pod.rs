@@ -1,21 +1,28 @@
 //! A pod that reads or writes a volume while the broker's own pod isn't running.
 //!
-//! It copies many fields from the broker pods. The cluster admitted those, so the helper pod passes
-//! the same quotas and admission policies.
+//! It copies many fields from the broker pods, and `engine::helper_pods` adds more if an admission
+//! rule asks for them.
 
 use serde_json::{Map, Value, json};
 
 use super::gitops::is_tracking_key;
 use super::kubectl;
 use super::kubectl::VOLUME_READER_LABEL;
-use super::objects::Kind;
 use super::objects::pod::PodStatus;
+use super::objects::selector::Selector;
+use super::objects::{self, Kind, Metadata};
 use super::op::Op;
-use super::target::Target;
+use super::owner::MANAGED_BY;
+use super::target::{INSTANCE, Target};
+use crate::system::process::StdinPart;
+use crate::system::units::parse_thousandths;
 
 pub(crate) const CONTAINER: &str = "reader";
 /// The name prefix of additional containers that only test whether an image can be pulled.
 pub(crate) const IMAGE_CONTAINER: &str = "image-";
+
+/// The value of each label that would otherwise make the pod pass for a broker.
+const NOT_A_BROKER: &str = "mqctl-helper";
 
 /// Runs the script with a timeout. The shell must remain PID 1. When `timeout` from coreutils 9.8
 /// is PID 1, it exits immediately with code 125, because its child takes a parent PID of 1 to mean
@@ -84,8 +91,8 @@ impl HelperPod<'_> {
 
         // The platform may allow the user ID only for this service account, and a quota may have
         // room only for this priority class.
-        for key in ["serviceAccountName", "priorityClassName"] {
-            if spec[key].is_string() {
+        for key in ["serviceAccountName", "priorityClassName", "hostUsers"] {
+            if !spec[key].is_null() {
                 pod["spec"][key] = spec[key].clone();
             }
         }
@@ -112,7 +119,7 @@ impl HelperPod<'_> {
     /// because root without capabilities can't read the broker's files.
     fn pod_security(&self) -> Value {
         let pod_context = &self.pod_spec()["securityContext"];
-        let broker_context = &self.broker_container()["securityContext"];
+        let broker_context = &container(self.set, self.broker)["securityContext"];
 
         let mut context = json!({});
         if !sets_user(pod_context) && !sets_user(broker_context) {
@@ -139,14 +146,8 @@ impl HelperPod<'_> {
         context
     }
 
-    /// Null if the StatefulSet has no such container.
-    fn broker_container(&self) -> &Value {
-        let mut containers = self.pod_spec()["containers"].as_array().into_iter().flatten();
-        containers.find(|container| container["name"] == self.broker).unwrap_or(&Value::Null)
-    }
-
     fn container(&self) -> Value {
-        let broker = self.broker_container();
+        let broker = container(self.set, self.broker);
         let seconds = self.seconds.to_string();
         let restricted = json!({
             "allowPrivilegeEscalation": false,
@@ -223,17 +224,157 @@ impl Stage {
     }
 }
 
-/// Copies the broker pods' labels, since a policy may require some of them, but omits the
-/// StatefulSet's selector labels and any that would make the pod look like a part of the chart.
+/// Copies the broker pods' labels, since a policy may require them. The StatefulSet's selector
+/// labels get another value.
 pub(crate) fn unselected_labels(target: &Target, set: &Value) -> Map<String, Value> {
-    let spec = &set["spec"];
-    let pod_labels = &spec["template"]["metadata"]["labels"];
-
-    let mut labels = pod_labels.as_object().cloned().unwrap_or_default();
-    labels.retain(|key, _| spec["selector"]["matchLabels"].get(key).is_none());
-    labels.retain(|key, _| *key != target.label && !is_tracking_key(key));
+    let mut labels = broker_labels(target, set);
+    for (key, value) in &mut labels {
+        if set["spec"]["selector"]["matchLabels"].get(key).is_some() {
+            *value = NOT_A_BROKER.into();
+        }
+    }
     labels.extend(target.own_labels().as_object().cloned().unwrap_or_default());
     labels
+}
+
+/// The broker pods' labels, except that nothing makes the pod look like a part of the chart.
+fn broker_labels(target: &Target, set: &Value) -> Map<String, Value> {
+    let labels = set["spec"]["template"]["metadata"]["labels"].as_object();
+    let mut labels = labels.cloned().unwrap_or_default();
+    labels.retain(|key, _| (key == INSTANCE || !is_tracking_key(key)) && !is_own_label(key));
+
+    for key in [&*target.label, INSTANCE] {
+        labels.entry(key).and_modify(|value| *value = NOT_A_BROKER.into());
+    }
+    labels
+}
+
+fn is_own_label(key: &str) -> bool {
+    key == MANAGED_BY || key.starts_with("mqctl/")
+}
+
+/// For a policy that also checks the labels' values. [`isolate`] has to follow.
+pub(crate) fn copy_label_values(pod: &mut Value, target: &Target, set: &Value) {
+    for (key, value) in broker_labels(target, set) {
+        pod["metadata"]["labels"][key] = value;
+    }
+}
+
+/// Changes one of the pod's labels for each of these Services, disruption budgets and StatefulSets
+/// that selects it, even if a policy then denies the pod. Peer discovery goes by a Service.
+pub(crate) fn isolate(pod: &mut Value, selecting: &[Value]) {
+    let Ok(mut metadata) = objects::parse::<Metadata>(&pod["metadata"]) else { return };
+
+    for selector in selecting.iter().flat_map(selectors) {
+        if !selector.matches(&metadata) {
+            continue;
+        }
+
+        // A selector may ask only for the key, and then the label has to go.
+        let keys = || metadata.labels.keys().filter(|key| !is_own_label(key));
+        let edits = keys().map(|key| (key, true)).chain(keys().map(|key| (key, false)));
+        let mut edited = edits.map(|(key, is_kept)| {
+            let mut edited = metadata.clone();
+            edited.labels.remove(key);
+            edited.labels.extend(is_kept.then(|| (key.clone(), NOT_A_BROKER.to_owned())));
+            edited
+        });
+        if let Some(unselected) = edited.find(|edited| !selector.matches(edited)) {
+            metadata = unselected;
+        }
+    }
+    pod["metadata"]["labels"] = json!(metadata.labels);
+}
+
+/// Includes a StatefulSet's anti-affinity, which would keep the pod and a broker apart.
+fn selectors(object: &Value) -> Vec<Selector> {
+    let spec = &object["spec"];
+    let own = match objects::kind(object) {
+        "Service" => json!({"matchLabels": spec["selector"]}),
+        _ => spec["selector"].clone(),
+    };
+
+    let rules = &spec["template"]["spec"]["affinity"]["podAntiAffinity"];
+    let rules = rules["requiredDuringSchedulingIgnoredDuringExecution"].as_array();
+    let all = rules.into_iter().flatten().map(|rule| &rule["labelSelector"]).chain([&own]);
+    all.filter_map(|selector| objects::parse(selector).ok()).collect()
+}
+
+/// Copies what policies often check, but what could keep the pod from running: an annotation may
+/// inject a sidecar, and the brokers' placement may be the very problem. `broker` is the name of
+/// their container.
+pub(crate) fn copy_checked_fields(pod: &mut Value, set: &Value, broker: &str, ranges: &[Value]) {
+    let brokers = &set["spec"]["template"]["spec"];
+    pod["metadata"]["annotations"] = annotations(set).into();
+
+    let spec = &mut pod["spec"];
+    let own_affinity = spec["affinity"].take();
+    copy_placement(spec, brokers);
+    if !own_affinity.is_null() {
+        spec["affinity"] = own_affinity;
+    }
+    for key in ["dnsConfig", "os", "topologySpreadConstraints"] {
+        spec[key] = brokers[key].clone();
+    }
+
+    // A trial broker already has the real containers.
+    let broker = container(set, broker);
+    if spec["containers"][0]["name"] != CONTAINER || broker.is_null() {
+        return;
+    }
+    for container in spec["containers"].as_array_mut().into_iter().flatten() {
+        if !broker["startupProbe"].is_null() {
+            container["startupProbe"] =
+                json!({"exec": {"command": ["true"]}, "timeoutSeconds": 30});
+        }
+        container["resources"] = small_resources(&broker["resources"], ranges);
+    }
+}
+
+/// Sets the same requests and limits as the broker does, but keeps them as small as the
+/// `LimitRange`s allow. They're equal, which satisfies any ratio.
+fn small_resources(broker: &Value, ranges: &[Value]) -> Value {
+    let mut resources = broker.clone();
+    for (resource, small) in [("cpu", "250m"), ("memory", "256Mi")] {
+        let amounts =
+            ["limits", "requests"].map(|bound| objects::quantity(&broker[bound][resource]));
+        let Some(of_broker) = amounts.into_iter().flatten().next() else { continue };
+
+        let rules = ranges.iter().filter_map(|range| range["spec"]["limits"].as_array()).flatten();
+        let minimums = rules.filter_map(|rule| objects::quantity(&rule["min"][resource]));
+        let amount = minimums.chain(parse_thousandths(small)).max().unwrap_or(0).min(of_broker);
+
+        for bound in ["limits", "requests"] {
+            if let Some(value) = resources.pointer_mut(&format!("/{bound}/{resource}")) {
+                *value = format!("{amount}m").into();
+            }
+        }
+    }
+    resources
+}
+
+/// The broker pods' annotations, except for those that would be wrong on another pod.
+pub(crate) fn annotations(set: &Value) -> Map<String, Value> {
+    let annotations = set["spec"]["template"]["metadata"]["annotations"].as_object();
+    let mut annotations = annotations.cloned().unwrap_or_default();
+
+    // The API server rejects an AppArmor profile for a container that the pod doesn't have.
+    annotations.retain(|key, _| !is_tracking_key(key) && !key.starts_with("container.apparmor."));
+    annotations
+}
+
+/// Unlike `nodeName`, this leaves the pod to the scheduler.
+pub(crate) fn require_node(pod: &mut Value, node: &str) {
+    let on_node = json!({"key": "metadata.name", "operator": "In", "values": [node]});
+    pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
+        json!({"nodeSelectorTerms": [{"matchFields": [on_node]}]});
+}
+
+/// Null if the StatefulSet has no such container.
+pub(crate) fn container<'a>(set: &'a Value, name: &str) -> &'a Value {
+    let mut containers =
+        set["spec"]["template"]["spec"]["containers"].as_array().into_iter().flatten();
+    containers.find(|container| container["name"] == name).unwrap_or(&Value::Null)
 }
 
 /// Places a trial pod like the next broker pods.
@@ -283,6 +424,11 @@ fn sets_user(context: &Value) -> bool {
 fn value_or(value: &Value, otherwise: Value) -> Value {
     let is_empty = value.is_null() || value.as_object().is_some_and(Map::is_empty);
     if is_empty { otherwise } else { value.clone() }
+}
+
+pub(crate) fn create(target: &Target, pods: &[Value]) -> Op {
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": pods});
+    kubectl::create(target, Kind::Pod, vec![StdinPart::Text(list.to_string())])
 }
 
 /// Deletes helper pods, and waits until they are gone.

@@ -202,6 +202,12 @@ pub fn dry_run_apply(target: &Target, objects: Vec<StdinPart>, forced: bool) -> 
     call(target, &args).with_stdin(objects)
 }
 
+/// Checks whether the API server would admit a new object, without creating it.
+pub(crate) fn dry_run_create(target: &Target, object: Vec<StdinPart>) -> CommandSpec {
+    call(target, &["create", "--dry-run=server", "--validate=false", "--filename", "-"])
+        .with_stdin(object)
+}
+
 /// Prints the name of each object that the API server would accept as a replacement, without
 /// changing anything.
 pub fn dry_run_replace(target: &Target, objects: &str) -> CommandSpec {

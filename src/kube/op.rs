@@ -213,6 +213,11 @@ impl Op {
         matches!(self.stopped, StoppedPods::Rolled(_)) && self.stops(pod)
     }
 
+    /// Whether the pod goes away, and not only the broker inside it.
+    pub(crate) fn removes(&self, pod: &str) -> bool {
+        self.stops(pod) && self.command.subcommand.as_deref() != Some("exec")
+    }
+
     pub(crate) fn stops(&self, pod: &str) -> bool {
         match &self.stopped {
             StoppedPods::Named(names) | StoppedPods::Rolled(names) => {

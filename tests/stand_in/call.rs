@@ -174,6 +174,11 @@ impl Call {
         self.args.iter().any(|word| word.starts_with("--dry-run"))
     }
 
+    /// Whether the call asks if a pod would be admitted.
+    pub fn is_pod_dry_run(&self) -> bool {
+        self.verb() == "create" && self.is_dry_run()
+    }
+
     pub fn is_read(&self) -> bool {
         match self.function() {
             Some(function) => READING_FUNCTIONS.contains(&function),

@@ -16,6 +16,7 @@
 //! | `cluster/release` | what `helm list` prints |
 //! | `cluster/answer.POD`, `probe.POD`, `log.POD`, `previous.POD` | a broker's status, probe output and logs |
 //! | `cluster/helper-status.ORDINAL` | the status that a new helper pod gets |
+//! | `cluster/denials` | pairs of a pattern for a pod's JSON, and the error for a dry run of such a pod |
 //! | `chart/` | what `helm upgrade` puts into the cluster |
 //! | `unread-values` | JSON pointers to the values that the chart ignores |
 //! | `deleted` | each object that kubectl was asked to delete |
@@ -29,6 +30,7 @@
     reason = "this is test code"
 )]
 
+mod admission;
 mod broker;
 mod call;
 mod cluster;
@@ -160,6 +162,11 @@ fn deliver(world: &Path, call: &Call) -> Reply {
     // mqctl makes calls concurrently.
     let _lock =
         lock(world, if call.is_read() { FlockArg::LockShared } else { FlockArg::LockExclusive });
+
+    // A pattern for creating a pod isn't meant for its dry run.
+    if call.is_pod_dry_run() {
+        return admission::answer(&Cluster::of(world), &call.input());
+    }
 
     kill_caller_if_arranged(&world.join("kill/before"), call);
     let rule = take_rule(world, call);

@@ -28,19 +28,27 @@ use crate::live::rendered::RenderedRelease;
 use crate::live::stored_revision::Approval;
 use crate::system::secret::SecretStore;
 
-/// Adds what the user has to know to each step that deploys.
+/// Adds what the user has to know to each step that deploys. Returns the revision that each
+/// deploy creates, if it was rendered.
 ///
 /// # Errors
 /// One of the deploys must not run.
-pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStore) -> Result<()> {
+pub(crate) fn check_all(
+    context: &Context,
+    plan: &mut Plan,
+    secrets: &SecretStore,
+    replaces_brokers: bool,
+) -> Result<Vec<Option<RenderedRelease>>> {
+    let mut revisions = Vec::new();
     if !plan.steps.iter().any(Step::deploys) {
-        return Ok(());
+        return Ok(revisions);
     }
 
     let mut gate = Gate {
         context,
         secrets,
         effects: PlanEffects::of(plan),
+        replaces_brokers,
         uninstalled: Vec::new(),
         is_first_deploy: true,
         has_found_hotfix: false,
@@ -56,7 +64,8 @@ pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStor
                 gate.uninstalled.push(release.clone());
             }
             if let Action::Deploy(deploy) = &mut action {
-                let review = gate.check(deploy, step, &mut plan.notes.forecast)?;
+                let (review, next) = gate.check(deploy, step, &mut plan.notes.forecast)?;
+                revisions.push(next);
                 if review
                     .as_ref()
                     .is_some_and(|it| relies_on_record(context, &plan.approval, deploy, it))
@@ -70,7 +79,8 @@ pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStor
             step.actions.push(action);
         }
     }
-    context.stop_if_interrupted()
+    context.stop_if_interrupted()?;
+    Ok(revisions)
 }
 
 /// Whether only Helm's record stands behind something that the deploy does outside the namespace, or
@@ -93,6 +103,7 @@ struct Gate<'a> {
     context: &'a Context,
     secrets: &'a SecretStore,
     effects: PlanEffects,
+    replaces_brokers: bool,
     /// The releases that the steps so far remove.
     uninstalled: Vec<String>,
     is_first_deploy: bool,
@@ -100,13 +111,14 @@ struct Gate<'a> {
 }
 
 impl Gate<'_> {
-    /// Returns the chart's hooks and privileges, or `None` if Helm can't render it.
+    /// Returns the chart's hooks and privileges, and its objects. Both are `None` if Helm can't render
+    /// it.
     fn check(
         &mut self,
         deploy: &Deploy,
         step: &mut Step,
         forecast: &mut Vec<Finding>,
-    ) -> Result<Option<Review>> {
+    ) -> Result<(Option<Review>, Option<RenderedRelease>)> {
         let context = self.context;
         let Deploy { release, data, .. } = deploy;
         require_helm_permissions(&deploy.denied, &[], &release.target)?;
@@ -129,11 +141,11 @@ impl Gate<'_> {
             )?);
         }
 
-        if starts_fresh && deploy.has_default_chart() {
+        if starts_fresh && deploy.has_default_chart() && !self.replaces_brokers {
             // Rendering would find nothing, but Helm still acts on any record that it has.
             let mut review = Review::new(Operation::Install, &[], "", &release.target);
             review.add_deletions(&privileges::in_manifest(manifest, &release.target.namespace));
-            return Ok(Some(review));
+            return Ok((Some(review), None));
         }
 
         let Some(next) = rendering::fetch(context, deploy, is_uninstalled, manifest, self.secrets)?
@@ -141,7 +153,7 @@ impl Gate<'_> {
             if !starts_fresh {
                 declare_unchecked(step);
             }
-            return Ok(None);
+            return Ok((None, None));
         };
         let deployed = RenderedRelease::parse(manifest);
 
@@ -163,7 +175,7 @@ impl Gate<'_> {
         }
         step.warnings.extend(references::check(context, deploy, &self.effects, &deployed, &next)?);
         self.require_permission_to_create(deploy, &deployed, &next.release)?;
-        Ok(Some(next.review))
+        Ok((Some(next.review), Some(next.release)))
     }
 
     /// Helm would otherwise stop halfway. The observation has only covered the kinds that mqctl

@@ -15,9 +15,10 @@ use crate::text::printable::one_line;
 
 /// The built-in kinds that mqctl reads: API version, kind and plural. Any other kind is written as
 /// `KIND.GROUP` and looked up in the cluster.
-const NAMESPACED: [[&str; 3]; 21] = [
+const NAMESPACED: [[&str; 3]; 22] = [
     ["v1", "ConfigMap", "configmaps"],
     ["v1", "Event", "events"],
+    ["v1", "LimitRange", "limitranges"],
     ["v1", "PersistentVolumeClaim", "persistentvolumeclaims"],
     ["v1", "Pod", "pods"],
     ["v1", "ResourceQuota", "resourcequotas"],
@@ -38,10 +39,11 @@ const NAMESPACED: [[&str; 3]; 21] = [
     ["rbac.authorization.k8s.io/v1", "Role", "roles"],
     ["rbac.authorization.k8s.io/v1", "RoleBinding", "rolebindings"],
 ];
-const CLUSTER_SCOPED: [[&str; 3]; 6] = [
+const CLUSTER_SCOPED: [[&str; 3]; 7] = [
     ["v1", "Namespace", "namespaces"],
     ["v1", "Node", "nodes"],
     ["v1", "PersistentVolume", "persistentvolumes"],
+    ["admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicy", "validatingadmissionpolicies"],
     ["node.k8s.io/v1", "RuntimeClass", "runtimeclasses"],
     ["scheduling.k8s.io/v1", "PriorityClass", "priorityclasses"],
     ["storage.k8s.io/v1", "StorageClass", "storageclasses"],

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::error::{ErrorKind, Failure};
+use crate::system::units::parse_thousandths;
 
 pub use config::{ConfigMap, SecretObject};
 pub use event::Event;
@@ -169,6 +170,18 @@ pub fn name(object: &Value) -> &str {
 /// Returns an annotation of an unparsed object.
 pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object["metadata"]["annotations"][key].as_str()
+}
+
+/// A resource quantity in thousandths. A chart may render it as a number.
+pub(crate) fn quantity(value: &Value) -> Option<u128> {
+    parse_thousandths(&value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+}
+
+/// An owner reference. An object that doesn't exist yet gets a made-up UID, which only works in a
+/// dry run.
+pub(crate) fn reference_to(api_version: &str, kind: &str, owner: &Value) -> Value {
+    let uid = owner["metadata"]["uid"].as_str().unwrap_or("dry-run");
+    json!({"apiVersion": api_version, "kind": kind, "name": name(owner), "uid": uid})
 }
 
 /// Removes nulls and rewrites values that can't be deserialized or safely printed as is.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::container::{Container, Resources};
 use super::pod::Pod;
@@ -140,4 +140,45 @@ pub struct StatefulSetStatus {
     pub updated_replicas: u32,
     pub current_revision: Option<String>,
     pub update_revision: Option<String>,
+}
+
+/// The pod with this ordinal, as the controller of the StatefulSet `set` would create it.
+/// Source: Kubernetes documentation, StatefulSets, "Pod Identity".
+pub(crate) fn pod_of(set: &Value, ordinal: usize) -> Value {
+    let name = format!("{}-{ordinal}", super::name(set));
+    let template = &set["spec"]["template"];
+    let object_or_empty = |value: &Value| value.as_object().cloned().unwrap_or_default();
+
+    let mut pod = json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": object_or_empty(&template["metadata"]),
+        "spec": object_or_empty(&template["spec"]),
+    });
+    pod["metadata"]["name"] = json!(name);
+    pod["spec"]["hostname"] = json!(name);
+    pod["spec"]["subdomain"] = set["spec"]["serviceName"].clone();
+
+    // The controller would adopt the pod anyway, but Argo CD could prune it first.
+    let mut owner = super::reference_to("apps/v1", "StatefulSet", set);
+    owner["controller"] = json!(true);
+    pod["metadata"]["ownerReferences"] = json!([owner]);
+
+    let mut labels = object_or_empty(&template["metadata"]["labels"]);
+    let revision = set["status"]["updateRevision"].as_str().unwrap_or("unknown");
+    labels.insert("controller-revision-hash".to_owned(), json!(revision));
+    labels.insert("statefulset.kubernetes.io/pod-name".to_owned(), json!(name));
+    labels.insert("apps.kubernetes.io/pod-index".to_owned(), json!(ordinal.to_string()));
+    pod["metadata"]["labels"] = labels.into();
+
+    // A claim template replaces the volume of the same name.
+    let mut volumes = pod["spec"]["volumes"].as_array().cloned().unwrap_or_default();
+    for claim in set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {
+        let template = super::name(claim);
+        let claim = json!({"claimName": format!("{template}-{name}")});
+        volumes.retain(|volume| volume["name"] != template);
+        volumes.push(json!({"name": template, "persistentVolumeClaim": claim}));
+    }
+    pod["spec"]["volumes"] = json!(volumes);
+    pod
 }

@@ -7,8 +7,8 @@ use super::refusal::{forbidden, refused, rejected};
 use super::{dry_run, is_stateful_set, with_helm_metadata};
 use crate::error::Failure;
 use crate::helm::hooks;
-use crate::kube::objects;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::objects::{self, stateful_set};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::state::Existence;
@@ -77,37 +77,15 @@ fn is_about_the_object(reason: &str) -> bool {
     !["denied", "Forbidden", "immutable"].iter().any(|word| reason.contains(word))
 }
 
-/// A StatefulSet's first pod, as its controller would create it. The service account is omitted
-/// because it may not exist yet.
+/// The service account is omitted because it may not exist yet.
 fn first_pod(set: &Value) -> Value {
-    let name = format!("{}-0", objects::name(set));
-    let template = &set["spec"]["template"];
-    let mut pod = json!({
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": template["metadata"],
-        "spec": template["spec"],
-    });
+    let mut pod = stateful_set::pod_of(set, 0);
 
     // An earlier installation's pod may still be terminating, which would make this an update.
-    pod["metadata"]["name"] = json!(format!("{name}-dry-run"));
-
-    let mut volumes = Vec::new();
-    for claim in set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {
-        volumes.push(json!({
-            "name": claim["metadata"]["name"],
-            "persistentVolumeClaim": {"claimName": format!("{}-{name}", objects::name(claim))},
-        }));
-    }
-
+    pod["metadata"]["name"] = json!(format!("{}-dry-run", objects::name(&pod)));
     if let Some(spec) = pod["spec"].as_object_mut() {
         spec.remove("serviceAccountName");
         spec.remove("serviceAccount");
-        if let Some(Value::Array(existing)) = spec.get_mut("volumes") {
-            existing.extend(volumes);
-        } else {
-            spec.insert("volumes".to_owned(), volumes.into());
-        }
     }
     pod
 }

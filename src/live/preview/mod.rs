@@ -25,6 +25,7 @@ use refusal::{first_refusal, parse_conflicts, rejected};
 pub(crate) use install::{dry_run_install, install_rejection, require_accepted};
 pub(crate) use refusal::refused;
 
+pub(crate) mod admission;
 pub(crate) mod chart_match;
 mod install;
 pub(crate) mod profile_objects;

@@ -1,6 +1,6 @@
-//! Checks that the namespace's quotas leave room for the volumes that a plan creates along the way.
-//! A dry run can't tell, because it checks each claim in isolation and still counts the claims that
-//! the plan will delete.
+//! Checks that the namespace's quotas leave room for the volumes and pods that a plan replaces. A
+//! dry run can't tell, because it checks each object in isolation and still counts the ones that the
+//! plan will delete.
 
 use anyhow::Result;
 use serde_json::Value;
@@ -12,7 +12,6 @@ use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
 use crate::live::state::VolumeClaim;
 use crate::profile::Release;
-use crate::system::units::parse_bytes;
 use crate::ui::output::format_bytes;
 
 /// A claim's quota usage.
@@ -70,36 +69,95 @@ impl<'a> Quotas<'a> {
         added: &[RequestedVolume],
         removed: &[RequestedVolume],
     ) -> Result<(), Failure> {
-        let number = |value: &Value| value.as_str().and_then(parse_bytes);
+        let total = |volumes: &[RequestedVolume], resource: &str| {
+            volumes.iter().map(|it| u128::from(it.usage(resource)) * 1000).sum()
+        };
+        let usage = |resource: &str| (total(added, resource), total(removed, resource));
+        let Some((quota, problem)) = self.shortfall(usage) else { return Ok(()) };
 
-        for quota in &self.objects {
+        let show = self.target.kubectl(&["describe", "resourcequota", quota]);
+        Err(Failure::before_changes(ErrorKind::Mismatch, format!("{problem} to fit the volumes"))
+            .code(ErrorCode::Admission)
+            .hint(show.comment("shows the limit that an administrator must raise")))
+    }
+
+    /// Says which quota is too low once the pods of the StatefulSet `set` have replaced the brokers'.
+    pub(super) fn shortfall_for_pods(&self, tools: &Tools, set: &Value) -> Result<Option<String>> {
+        if self.objects.is_empty() {
+            return Ok(None);
+        }
+
+        let query =
+            kubectl::list_all(self.target, "pods").with_labels(&self.target.broker_selector);
+        let old = tools.read(&query).require()?;
+        let replicas = set["spec"]["replicas"].as_u64().unwrap_or(1);
+        let replaced = u128::from(replicas.min(old.len() as u64));
+
+        let shortfall = self.shortfall(|resource| {
+            let added = replaced * pod_usage(&set["spec"]["template"]["spec"], resource);
+            (added, old.iter().map(|pod| pod_usage(&pod["spec"], resource)).sum())
+        });
+        Ok(shortfall.map(|(_, problem)| problem))
+    }
+
+    /// Returns the name of a quota that is too low, and a clause that says so. `usage` returns how
+    /// many thousandths of a resource are added and removed.
+    fn shortfall(&self, usage: impl Fn(&str) -> (u128, u128)) -> Option<(&str, String)> {
+        // A quota with a scope may not apply.
+        let applies = |quota: &&Value| {
+            quota["spec"]["scopes"].is_null() && quota["spec"]["scopeSelector"].is_null()
+        };
+
+        for quota in self.objects.iter().filter(applies) {
             for (resource, hard) in quota["status"]["hard"].as_object().into_iter().flatten() {
-                let [added, removed] = [added, removed]
-                    .map(|volumes| volumes.iter().map(|it| it.usage(resource)).sum::<u64>());
-                let used = number(&quota["status"]["used"][resource]).unwrap_or_default();
+                let (added, removed) = usage(resource);
+                let used = objects::quantity(&quota["status"]["used"][resource]).unwrap_or(0);
                 let needed = (used + added).saturating_sub(removed);
 
-                if added > 0 && number(hard).is_some_and(|hard| hard < needed) {
-                    return Err(self.refusal(objects::name(quota), resource, needed));
+                if added > 0 && objects::quantity(hard).is_some_and(|hard| hard < needed) {
+                    let (name, amount) = (objects::name(quota), format_amount(resource, needed));
+                    let problem = format!(
+                        "quota `{name}` is too low: `{resource}` must be at least {amount}"
+                    );
+                    return Some((name, problem));
                 }
             }
         }
-        Ok(())
+        None
+    }
+}
+
+fn format_amount(resource: &str, thousandths: u128) -> String {
+    let whole = u64::try_from(thousandths / 1000).unwrap_or(u64::MAX);
+    if resource.ends_with("storage") || resource.ends_with("memory") {
+        format_bytes(whole)
+    } else if thousandths.is_multiple_of(1000) {
+        whole.to_string()
+    } else {
+        format!("{thousandths}m")
+    }
+}
+
+/// A pod's quota usage in thousandths. It may be too low for a template, which has no defaults or
+/// injected sidecars yet.
+fn pod_usage(spec: &Value, resource: &str) -> u128 {
+    if matches!(resource, "pods" | "count/pods") {
+        return 1000;
     }
 
-    fn refusal(&self, quota: &str, resource: &str, needed: u64) -> Failure {
-        let amount =
-            if resource.ends_with(".storage") { format_bytes(needed) } else { needed.to_string() };
-        let message = format!(
-            "quota `{quota}` is too low: `{resource}` must be at least {amount} to fit \
-                 the volumes"
-        );
-        let show = self.target.kubectl(&["describe", "resourcequota", quota]);
+    let (bound, name) = resource.split_once('.').unwrap_or(("requests", resource));
+    let amounts = |list: &str| {
+        let containers = spec[list].as_array().into_iter().flatten();
+        containers.map(|container| {
+            let amount = |bound: &str| objects::quantity(&container["resources"][bound][name]);
+            let keeps_running = container["restartPolicy"] == "Always";
+            (amount(bound).or_else(|| amount("limits")).unwrap_or(0), keeps_running)
+        })
+    };
 
-        Failure::before_changes(ErrorKind::Mismatch, message)
-            .code(ErrorCode::Admission)
-            .hint(show.comment("shows the limit that an administrator must raise"))
-    }
+    let sidecars = amounts("initContainers").filter(|(_, keeps_running)| *keeps_running);
+    let running = amounts("containers").chain(sidecars).map(|(amount, _)| amount).sum();
+    amounts("initContainers").map(|(amount, _)| amount).fold(running, u128::max)
 }
 
 /// Checks the quotas for a plan that creates the profile's claims after deleting some old ones and

@@ -1,18 +1,16 @@
 //! Helper pods that give a backup access to offline brokers' volumes.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::archive::Mount;
+use crate::engine::helper_pods::StartHelperPod;
 use crate::engine::{Condition, Step};
-use crate::kube::helper_pod::{self, HelperPod};
-use crate::kube::kubectl;
+use crate::kube::helper_pod::{self, HelperPod, container};
 use crate::kube::objects;
-use crate::kube::objects::Kind;
 use crate::kube::objects::container::Probe;
 use crate::live::state::ClusterState;
 use crate::operations::brokers::offline::PodHandling;
 use crate::profile::Release;
-use crate::system::process::StdinPart;
 
 /// A helper pod's maximum lifetime, in seconds.
 pub(super) const MAX_COPY_SECONDS: u32 = 12 * 3600;
@@ -24,13 +22,6 @@ pub(crate) struct Volumes<'a> {
     pub(crate) state: &'a ClusterState,
     /// The StatefulSet manifest.
     pub(crate) set: &'a Value,
-}
-
-/// Null if the StatefulSet has no such container.
-pub(crate) fn container<'a>(set: &'a Value, name: &str) -> &'a Value {
-    let mut containers =
-        set["spec"]["template"]["spec"]["containers"].as_array().into_iter().flatten();
-    containers.find(|container| container["name"] == name).unwrap_or(&Value::Null)
 }
 
 impl Volumes<'_> {
@@ -81,18 +72,15 @@ impl Volumes<'_> {
         // Unlike `nodeName`, this lets the scheduler provision a new volume there.
         let broker = self.state.pods.iter().find(|pod| pod.name == names.pods[ordinal]);
         if let Some(node) = broker.and_then(|pod| pod.node.as_ref()) {
-            let on_node = json!({"key": "metadata.name", "operator": "In", "values": [node]});
-            pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
-                json!({"nodeSelectorTerms": [{"matchFields": [on_node]}]});
+            helper_pod::require_node(&mut pod, node);
         }
         pod
     }
 
     pub(super) fn start_helper_pod(&self, step: Step, ordinal: usize, manifest: &Value) -> Step {
-        let manifest = vec![StdinPart::Text(manifest.to_string())];
         let pod = helper_mount(self.release, ordinal).pod;
         step.run(helper_pod::delete(&self.release.target, &self.release.names.volume_readers))
-            .run(kubectl::apply(&self.release.target, &[Kind::Pod.named(&pod)], manifest))
+            .action(StartHelperPod { pod: manifest.clone(), set: self.set.clone() })
             .wait(Condition::Running(pod))
     }
 }

@@ -4,15 +4,13 @@
 //! Argo CD, Flux or the operator to revert.
 
 use anyhow::Result;
-use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::Task;
 use crate::engine::execution::Execution;
 use crate::error::Failure;
 use crate::kube::kubectl;
-use crate::kube::objects::stateful_set::StatefulSet;
-use crate::kube::objects::{self, Kind};
+use crate::kube::objects::{self, Kind, stateful_set};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
@@ -85,7 +83,7 @@ pub(super) fn create(run: &Execution<'_>) -> Result<Vec<(String, Result<(), Fail
             continue;
         }
 
-        let manifest = vec![StdinPart::Text(pod_manifest(set, name, ordinal)?.to_string())];
+        let manifest = vec![StdinPart::Text(stateful_set::pod_of(set, ordinal).to_string())];
         let reply = run.run(kubectl::create(target, Kind::Pod, manifest).command())?;
 
         // The controller may have been faster.
@@ -97,40 +95,4 @@ pub(super) fn create(run: &Execution<'_>) -> Result<Vec<(String, Result<(), Fail
         outcomes.push((name.clone(), outcome));
     }
     Ok(outcomes)
-}
-
-/// Source: Kubernetes documentation, StatefulSets, "Pod Identity".
-fn pod_manifest(set: &Value, name: &str, ordinal: usize) -> Result<Value> {
-    let StatefulSet { metadata, spec, status } = objects::read(set)?;
-
-    let mut pod = set["spec"]["template"].clone();
-    pod["apiVersion"] = json!("v1");
-    pod["kind"] = json!("Pod");
-    pod["metadata"]["name"] = json!(name);
-    pod["spec"]["hostname"] = json!(name);
-    pod["spec"]["subdomain"] = json!(spec.service_name);
-
-    // The controller would adopt the pod anyway, but Argo CD could prune it first.
-    pod["metadata"]["ownerReferences"] = json!([{
-        "apiVersion": "apps/v1",
-        "kind": "StatefulSet",
-        "name": metadata.name,
-        "uid": metadata.uid,
-        "controller": true,
-    }]);
-
-    let labels = &mut pod["metadata"]["labels"];
-    labels["controller-revision-hash"] = json!(status.update_revision);
-    labels["statefulset.kubernetes.io/pod-name"] = json!(name);
-    labels["apps.kubernetes.io/pod-index"] = json!(ordinal.to_string());
-
-    // A claim template replaces the volume of the same name.
-    let mut volumes = pod["spec"]["volumes"].as_array().cloned().unwrap_or_default();
-    for template in spec.claim_names() {
-        let claim = json!({"claimName": format!("{template}-{name}")});
-        volumes.retain(|volume| volume["name"] != template);
-        volumes.push(json!({"name": template, "persistentVolumeClaim": claim}));
-    }
-    pod["spec"]["volumes"] = json!(volumes);
-    Ok(pod)
 }

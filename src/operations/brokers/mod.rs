@@ -8,6 +8,7 @@
 //! | Kubernetes would delete volumes | `guards::require_retained_volumes` |
 //! | a new pod would start without the data | `guards::require_persistent_data`, or the step becomes destructive |
 //! | a new pod refers to a missing object | `guards::ReferenceGuard` |
+//! | the API server would deny a new pod | the engine's dry run, based on the pods that each call stops |
 //! | a queue would lose its majority | `majorities`, before the plan is shown and before each stop |
 //! | a restarted broker serves worse than before | `rollout`, before the next one stops |
 //! | applications don't come back | the engine's roll call, between two stops and at the end |

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use serde_json::Value;
 
 use super::Recovery;
 use crate::chart::ResourceNames;
@@ -12,15 +13,14 @@ use crate::diagnosis::outage::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::outage::evidence::shutdown_order::Confidence;
 use crate::diagnosis::outage::strategy::Strategy;
 use crate::engine::execution::Execution;
+use crate::engine::helper_pods::StartHelperPod;
 use crate::engine::run::run_action;
 use crate::engine::{Condition, Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::helper_pod::{self, HelperPod};
-use crate::kube::objects::Kind;
 use crate::kube::op::Op;
+use crate::kube::recovery;
 use crate::kube::target::Target;
-use crate::kube::{kubectl, recovery};
-use crate::system::process::StdinPart;
 use crate::text::{Command, mqctl};
 use crate::text::{Text, shell, text};
 use crate::ui::output;
@@ -126,7 +126,7 @@ impl Recovery<'_> {
         scripts: &[(String, String)],
         seconds: u32,
     ) -> Step {
-        let helpers: Vec<(&str, StdinPart)> = scripts
+        let helpers: Vec<(&str, Value)> = scripts
             .iter()
             .filter_map(|(pod, script)| self.helper_pod(pod, script, seconds))
             .collect();
@@ -136,12 +136,8 @@ impl Recovery<'_> {
 
         // A helper pod left over from an earlier run wouldn't run again.
         step = step.run(delete.clone());
-        for (name, manifest) in &helpers {
-            step = step.run(kubectl::apply(
-                self.target,
-                &[Kind::Pod.named(name)],
-                vec![manifest.clone()],
-            ));
+        for (_, pod) in &helpers {
+            step = step.action(StartHelperPod { pod: pod.clone(), set: self.desired.clone() });
         }
         for (name, _) in helpers {
             step = step.wait(Condition::Completed(name.to_owned(), timeout));
@@ -150,7 +146,7 @@ impl Recovery<'_> {
     }
 
     /// The name and manifest of the helper pod for this pod's volume.
-    fn helper_pod(&self, pod: &str, script: &str, seconds: u32) -> Option<(&str, StdinPart)> {
+    fn helper_pod(&self, pod: &str, script: &str, seconds: u32) -> Option<(&str, Value)> {
         let ordinal = self.ordinal(pod)?;
         let claim = &self.names.claims[ordinal];
 
@@ -170,7 +166,7 @@ impl Recovery<'_> {
             writes: true,
             seconds,
         };
-        Some((&self.names.volume_readers[ordinal], StdinPart::Text(helper.manifest().to_string())))
+        Some((&self.names.volume_readers[ordinal], helper.manifest()))
     }
 }
 

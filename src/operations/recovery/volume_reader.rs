@@ -4,7 +4,7 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::chart::ResourceNames;
 use crate::context::Context;
@@ -14,17 +14,16 @@ use crate::diagnosis::outage::evidence::probe_script::script;
 use crate::diagnosis::outage::evidence::read_brokers::{BrokerReadings, ReadRequest};
 use crate::engine::execution::{Execution, timed_out};
 use crate::engine::report::TaskOutput;
-use crate::engine::{Plan, Step, Task, Verb, wait};
+use crate::engine::{Plan, Step, Task, Verb, helper_pods, wait};
 use crate::kube::helper_pod::{self, HelperPod, Stage};
 use crate::kube::kubectl;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
-use crate::kube::objects::{self, Event, Kind};
+use crate::kube::objects::{self, Event};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::preview::render::render_chart;
 use crate::live::state::{BrokerPod, ClusterState};
 use crate::profile::Release;
-use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 use crate::system::{clock, units, yaml};
@@ -86,7 +85,7 @@ pub(crate) fn read_unread_volumes(
     let mut skipped = Vec::new();
     if !unread.is_empty() {
         let pods: Vec<&str> = unread.iter().map(|node| node.pod.name.as_str()).collect();
-        let plan = plan(command, request.release, request.state, &pods, &helpers);
+        let plan = plan(command, request, &pods, &helpers, set.unwrap_or_default());
         let read = context.run_reading_plan(&plan, &mut SecretStore::default(), is_optional)?;
         let VolumeOutputs(outputs) = read.unwrap_or_else(|| {
             skipped.extend(pods.iter().map(|&pod| pod.to_owned()));
@@ -129,14 +128,15 @@ fn why_skipped(context: &Context) -> &'static str {
 /// Plans to create these helper pods. `pods` are the brokers' pods whose volumes they read.
 fn plan(
     command: &'static str,
-    release: &Release,
-    state: &ClusterState,
+    request: &ReadRequest<'_>,
     pods: &[&str],
     helpers: &[Value],
+    set: Value,
 ) -> Plan {
-    let list = json!({"apiVersion": "v1", "kind": "List", "items": helpers}).to_string();
+    let ReadRequest { release, state, .. } = *request;
     let task = ReadVolumes {
-        create: kubectl::create(&release.target, Kind::Pod, vec![StdinPart::Text(list)]),
+        manifests: helpers.to_vec(),
+        set,
         helpers: helpers.iter().filter_map(name_of).collect(),
         pending_since: pods.iter().map(|pod| creation_time(state, pod)).collect(),
     };
@@ -231,7 +231,8 @@ fn render_stateful_set(context: &Context, request: &ReadRequest<'_>) -> Option<V
 /// error; the result contains the reason instead.
 #[derive(Debug)]
 struct ReadVolumes {
-    create: Op,
+    manifests: Vec<Value>,
+    set: Value,
     helpers: Vec<String>,
     /// For each helper pod, when the broker's own pod was created, if it exists.
     pending_since: Vec<Option<Timestamp>>,
@@ -239,14 +240,15 @@ struct ReadVolumes {
 
 impl Task for ReadVolumes {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.create.clone(), helper_pod::delete(target, &self.helpers)]
+        vec![helper_pod::create(target, &self.manifests), helper_pod::delete(target, &self.helpers)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let context = run.context;
         let target = &run.plan.target;
 
-        let reply = context.tools.run(self.create.command())?;
+        let pods = helper_pods::adapt_all(run, &self.set, &self.manifests);
+        let reply = context.tools.run(helper_pod::create(target, &pods).command())?;
         let outputs = if reply.success() {
             collect_output(run, self)
         } else {
@@ -401,6 +403,8 @@ fn delete_helper_pods(context: &Context, target: &Target, helpers: &[String]) ->
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

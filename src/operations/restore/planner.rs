@@ -11,6 +11,7 @@ use super::old_release::OldRelease;
 use super::trial_pod;
 use crate::chart::{ChartRef, ResourceNames};
 use crate::engine::execution::Execution;
+use crate::engine::helper_pods;
 use crate::engine::journal::record;
 use crate::engine::{Action, Condition, Plan, Step, Task, Verb};
 use crate::error::Failure;
@@ -351,6 +352,7 @@ impl Task for CreateHelperPods {
         let pods: Vec<_> = (0..release.names.pods.len())
             .map(|ordinal| volumes.helper_pod(ordinal, true))
             .collect();
+        let pods = helper_pods::adapt_all(run, set, &pods);
         let list = json!({"apiVersion": "v1", "kind": "List", "items": pods});
         let apply = self.apply(vec![StdinPart::Text(list.to_string())]);
         run.require(apply.command()).map(drop)

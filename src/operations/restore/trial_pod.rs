@@ -6,17 +6,16 @@ use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
-use crate::engine::{Condition, Step, Task, Verb, wait};
-use crate::kube::helper_pod::{self, HelperPod};
+use crate::engine::{Condition, Step, Task, Verb, helper_pods, wait};
+use crate::kube::helper_pod::{self, HelperPod, container};
 use crate::kube::kubectl;
-use crate::kube::objects::Kind;
+use crate::kube::objects;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
-use crate::operations::backup::volumes::{container, helper_mount};
+use crate::operations::backup::volumes::helper_mount;
 use crate::profile::Release;
-use crate::system::process::{CommandSpec, StdinPart};
-use crate::system::units::parse_thousandths;
+use crate::system::process::CommandSpec;
 
 /// The pod's time limit in seconds, which has to cover image pulls.
 const LIFETIME: u32 = 3600;
@@ -57,7 +56,7 @@ pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Optio
     let try_tools = helper_mount(release, 0).try_tools(&release.target);
     let step =
         Step::changes(Verb::START, "a trial pod", "to test the profile's image and placement")
-            .action(TrialPod { name, manifest: pod, try_tools });
+            .action(TrialPod { name, manifest: pod, set: next.clone(), try_tools });
     Some(step)
 }
 
@@ -71,8 +70,7 @@ fn request_increase(trial: &mut Value, before: &Value, after: &Value) {
         let request = |container: &Value| {
             let resources = &container["resources"];
             let amount = resources["requests"].get(resource).or(resources["limits"].get(resource));
-            let text = amount.map(|it| it.as_str().map_or_else(|| it.to_string(), str::to_owned));
-            text.as_deref().and_then(parse_thousandths).unwrap_or(0)
+            amount.and_then(objects::quantity).unwrap_or(0)
         };
 
         let increase = request(after).saturating_sub(request(before));
@@ -87,15 +85,11 @@ fn request_increase(trial: &mut Value, before: &Value, after: &Value) {
 struct TrialPod {
     name: String,
     manifest: Value,
+    set: Value,
     try_tools: CommandSpec,
 }
 
 impl TrialPod {
-    fn create(&self, target: &Target) -> Op {
-        let manifest = vec![StdinPart::Text(self.manifest.to_string())];
-        kubectl::apply(target, &[Kind::Pod.named(&self.name)], manifest)
-    }
-
     fn delete(&self, target: &Target) -> Op {
         helper_pod::delete(target, &[&self.name])
     }
@@ -103,15 +97,18 @@ impl TrialPod {
 
 impl Task for TrialPod {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.create(target), Op::in_pod(self.try_tools.clone()), self.delete(target)]
+        let create = helper_pods::apply(target, &self.manifest);
+        vec![create, Op::in_pod(self.try_tools.clone()), self.delete(target)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let target = &run.plan.target;
         run.require(self.delete(target).command())?;
 
+        let pod = helper_pods::adapt(run, &self.set, self.manifest.clone());
+
         // A quota error proves nothing, because the new brokers will get the old ones' share.
-        let reply = run.run(self.create(target).command())?;
+        let reply = run.run(helper_pods::apply(target, &pod).command())?;
         if reply.stderr.contains("exceeded quota") {
             run.done_message =
                 Some("Skipped the trial pod, which would exceed the quota".to_owned());

@@ -62,7 +62,8 @@ impl Transcript {
     }
 
     /// Omits the reads through the proxy, the state recheck before every plan's first change, the
-    /// look at Helm's new revision, and the dead letter query before a broker stops. They all have their own tests.
+    /// look at Helm's new revision, and the dead letter query and the dry run before a broker stops.
+    /// They all have their own tests.
     fn shown_calls(&self) -> Vec<&Call> {
         let first_change = self.calls.iter().position(Call::is_change).unwrap_or(0);
 
@@ -72,7 +73,10 @@ impl Transcript {
                 && ["list", "get"].contains(&call.verb())
                 && shown.contains(&call);
             let follows_helm = position > first_change && call.fits("helm list *");
-            let is_routine = is_repeated || follows_helm || (call.is_request && call.is_read());
+            let is_routine = is_repeated
+                || follows_helm
+                || call.is_pod_dry_run()
+                || (call.is_request && call.is_read());
             if !is_routine && call.function() != Some("mqctl_dead_letters:at_risk") {
                 shown.push(call);
             }

@@ -51,6 +51,7 @@ columns![
     alarm,
     queue_without_a_majority,
     hostile_values,
+    new_pod_is_denied,
 ];
 
 /// Without this, a row that never runs because of a typo or a bad setup would pass every column.
@@ -180,8 +181,9 @@ impl Cell<'_> {
             let labels = &object["metadata"]["labels"];
             labels["app.kubernetes.io/managed-by"] != "mqctl"
                 || !labels["mqctl/release"].is_string()
-                || !labels["app.kubernetes.io/instance"].is_null()
-                || !labels["release"].is_null()
+                || ["app.kubernetes.io/instance", "release"]
+                    .iter()
+                    .any(|key| labels.get(key).is_some_and(|value| value != "mqctl-helper"))
         })?;
         Some(format!("a {} with the wrong labels: {}", mislabeled["kind"], mislabeled["metadata"]))
     }

@@ -7,6 +7,7 @@ use stand_in::Call;
 
 use super::calls;
 use super::commands::SIDE_BY_SIDE;
+use crate::fixtures::admission::{OVER_LIMIT, deny_pods};
 use crate::fixtures::backups::restore_interrupted_at;
 use crate::fixtures::charts::with_operator_names;
 use crate::fixtures::queues::{LIST_QUEUES, queue_listing, queue_with_members};
@@ -352,6 +353,18 @@ pub(super) fn alarm() -> Hazard {
         }
     };
     Hazard { cause, ..Hazard::default() }
+}
+
+/// A `LimitRange` that is newer than the pods denies any pod.
+pub(super) fn new_pod_is_denied() -> Hazard {
+    Hazard {
+        cause: |world| deny_pods(world, &[("*", OVER_LIMIT)]),
+        is_harmful: replaces_pods,
+        yields_to_release_name: false,
+        // These don't bring the pods back, or repair brokers that are already down.
+        exempt: &["stop", "delete", "start", "scale", "recover", "force-boot", SIDE_BY_SIDE],
+        ..Hazard::default()
+    }
 }
 
 /// Anyone who can edit objects in the namespace can write these.

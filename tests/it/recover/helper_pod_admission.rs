@@ -2,9 +2,11 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::admission::{OVER_LIMIT, by_policy, deny_pods};
 use crate::fixtures::outages::first_broker_waiting;
 use crate::harness::objects;
-use crate::recover::helper_pods::made_by;
+use crate::harness::world::World;
+use crate::recover::helper_pods::{made_by, placed};
 
 /// Returns the user and group IDs that a helper pod requests.
 fn ids(pod: &Value) -> Vec<String> {
@@ -51,7 +53,7 @@ fn helper_pods_satisfy_quotas_and_policies() {
     let found = &pod["metadata"]["labels"];
     assert_eq!(
         (&found["team"], &found["app.kubernetes.io/instance"]),
-        (&json!("payments"), &Value::Null)
+        (&json!("payments"), &json!("mqctl-helper"))
     );
     let container = &pod["spec"]["containers"][0];
     for (kind, name) in
@@ -91,4 +93,93 @@ fn helper_pods_of_a_deleted_release_follow_the_rendered_chart() {
     assert_eq!(spec["imagePullSecrets"], json!([{"name": "hub"}]));
     assert_eq!(spec["serviceAccountName"], Value::Null);
     assert_ne!(spec["containers"][0]["image"], "never-booted");
+}
+
+const NAME_LABEL: &str = "app.kubernetes.io/name";
+
+/// The helper pod for a crashed broker on `node-b`, after `prepare` has set up the namespace.
+fn helper_pod_with(prepare: impl FnOnce(&World)) -> Value {
+    let world = first_broker_waiting();
+    placed(&world, "prodmq-1", "node-b");
+    prepare(&world);
+
+    let labels =
+        json!({"app.kubernetes.io/instance": "prodmq", NAME_LABEL: "rabbitmq", "tier": "bus"});
+    let annotations = json!({"owner": "payments", "container.apparmor.security.beta.kubernetes.io/rabbitmq": "runtime/default"});
+    let resources = json!({"requests": {"cpu": 2, "memory": "4Gi"}, "limits": {"memory": "4Gi"}});
+    let spec = json!({
+        "nodeSelector": {"pool": "brokers"},
+        "affinity": {"podAntiAffinity": {}},
+        "containers": [{"name": "rabbitmq", "resources": resources}],
+    });
+    made_by(
+        &world,
+        &json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": spec}),
+    )
+}
+
+fn select(world: &World, kind: &str, selector: &Value) {
+    let mut object = objects::named(kind, "theirs");
+    object["spec"] = json!({"selector": selector});
+    world.object(&format!("{}.theirs", kind.to_lowercase()), &object);
+}
+
+#[test]
+fn a_denied_helper_pod_becomes_more_like_a_broker_but_stays_small() {
+    let plain = helper_pod_with(|_| {});
+    assert!(plain["spec"]["nodeSelector"].is_null() && plain["metadata"]["annotations"].is_null());
+
+    let pod = helper_pod_with(|world| {
+        deny_pods(world, &[("*64Mi*", OVER_LIMIT)]);
+        let mut range = objects::named("LimitRange", "house");
+        range["spec"] = json!({"limits": [{"type": "Container", "min": {"memory": "300M"}}]});
+        world.object("limitrange.house", &range);
+    });
+
+    let memory = "300000000000m";
+    let resources =
+        json!({"requests": {"cpu": "250m", "memory": memory}, "limits": {"memory": memory}});
+    assert_eq!(pod["spec"]["containers"][0]["resources"], resources);
+    assert_eq!(pod["metadata"]["annotations"], json!({"owner": "payments"}));
+    assert_eq!(pod["spec"]["nodeSelector"], json!({"pool": "brokers"}));
+    assert_eq!(pod["spec"]["affinity"]["podAntiAffinity"], Value::Null);
+    assert_eq!(pod["spec"]["nodeName"], "node-b");
+}
+
+#[test]
+fn a_helper_pod_goes_through_the_scheduler_if_it_has_to() {
+    let denial = by_policy("no");
+    let by_name = (r#"*"nodeName":"node-b"*"#, denial.as_str());
+
+    let pod = helper_pod_with(|world| deny_pods(world, &[by_name]));
+    assert!(pod["spec"]["nodeName"].is_null());
+    assert!(pod["spec"]["affinity"].to_string().contains("node-b"), "{pod}");
+    assert_eq!(pod["spec"]["tolerations"][0]["effect"], "NoSchedule", "its node may be cordoned");
+
+    let pod = helper_pod_with(|world| deny_pods(world, &[by_name, ("*NoSchedule*", &denial)]));
+    assert!(pod["spec"]["nodeName"].is_null());
+    assert_eq!(pod["spec"]["tolerations"], json!([]));
+}
+
+#[test]
+fn a_helper_pod_gets_an_owner_if_it_has_to() {
+    let pod = helper_pod_with(|world| {
+        world.object("persistentvolumeclaim.data-prodmq-1", &objects::claim("data-prodmq-1"));
+        deny_pods(world, &[("!*ownerReferences*", &by_policy("no bare pods"))]);
+    });
+    assert_eq!(pod["metadata"]["ownerReferences"][0]["name"], "data-prodmq-1");
+}
+
+#[test]
+fn nothing_selects_a_helper_pod_even_if_a_policy_then_denies_it() {
+    let pod = helper_pod_with(|world| {
+        deny_pods(world, &[("!*/name\":\"rabbitmq*", &by_policy("wrong name"))]);
+        select(world, "Service", &json!({NAME_LABEL: "rabbitmq"}));
+
+        let has_tier = json!({"key": "tier", "operator": "Exists"});
+        select(world, "PodDisruptionBudget", &json!({"matchExpressions": [has_tier]}));
+    });
+
+    let labels = &pod["metadata"]["labels"];
+    assert_eq!((&labels[NAME_LABEL], &labels["tier"]), (&json!("mqctl-helper"), &Value::Null));
 }

@@ -337,7 +337,7 @@ fn reads_a_pod_at_the_start_gate() {
 }
 
 /// The pod is in back-off, and its volume is attached to this node.
-fn placed(world: &World, pod: &str, machine: &str) {
+pub(super) fn placed(world: &World, pod: &str, machine: &str) {
     let crashed = json!({"containerStatuses": [{"name": "rabbitmq", "restartCount": 4,
         "lastState": {"terminated": {"reason": "Error", "exitCode": 1}}, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
     let mut object = objects::pod(pod, &crashed);

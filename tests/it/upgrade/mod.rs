@@ -1,5 +1,6 @@
 //! `mqctl upgrade` and its plan: comparisons, early errors and step order.
 
+mod admission;
 mod compatibility;
 mod helm_records;
 mod hooks;

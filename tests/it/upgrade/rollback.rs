@@ -23,7 +23,7 @@ pub(super) fn out_of_memory(restarts: u32) -> Value {
 }
 
 /// A change after which the last pod looks like this, until Helm rolls back.
-fn change_leading_to(pod: &Value) -> World {
+pub(super) fn change_leading_to(pod: &Value) -> World {
     with_failing_pod(wanting_more_memory(), pod)
 }
 

@@ -169,8 +169,13 @@ fn it_shares_nothing_with_the_brokers_and_expires() {
     let [job, secret] = &created(&world)[..] else { panic!("{run}") };
 
     let both = format!("{job}{secret}");
-    for live in [COOKIE, PASSWORD, "claimName", "io/instance", r#""secretName":"prodmq-mqctl-cred"#]
-    {
+    for live in [
+        COOKIE,
+        PASSWORD,
+        "claimName",
+        r#"io/instance":"prodmq"#,
+        r#""secretName":"prodmq-mqctl-cred"#,
+    ] {
         assert!(!both.contains(live), "{live} in {job:#}");
     }
 

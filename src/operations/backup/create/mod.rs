@@ -10,13 +10,14 @@ use super::manifest::{FORMAT, Manifest};
 use super::offer;
 use super::repository::{Backup, Entry, Repository};
 use super::retention::{self, Retention};
-use super::volumes::{self, Volumes};
+use super::volumes::Volumes;
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::diagnosis::health::fetch::HealthReport;
 use crate::engine::{Plan, lease};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::helper_pod;
 use crate::kube::kubectl;
 use crate::live::Live;
 use crate::live::observe::permissions::{MOVE_PERMISSIONS, RECOVER_PERMISSIONS};
@@ -260,7 +261,7 @@ fn require_tools(context: &Context, release: &Release) -> Result<()> {
 /// The part of the manifest that comes from Kubernetes.
 fn describe_release(volumes: &Volumes<'_>) -> Manifest {
     let Volumes { release: Release { profile, names, .. }, state, set } = volumes;
-    let broker = volumes::container(set, &names.container);
+    let broker = helper_pod::container(set, &names.container);
     let pull_secrets = set["spec"]["template"]["spec"]["imagePullSecrets"].as_array();
     let pull_secrets =
         pull_secrets.into_iter().flatten().filter_map(|secret| secret["name"].as_str());

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::{Execution, timed_out};
-use crate::engine::wait;
+use crate::engine::{helper_pods, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::helper_pod::{self, HelperPod, Stage};
 use crate::kube::kubectl;
@@ -17,8 +17,6 @@ use crate::kube::objects::{self, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::{BrokerPod, PodState};
-use crate::operations::backup::volumes;
-use crate::system::process::StdinPart;
 use crate::system::units::format_duration;
 
 mod data_access;
@@ -31,7 +29,10 @@ const LIFETIME: u32 = 1800;
 /// The calls that [`obstacle`] makes, without the input that depends on the pods.
 pub(super) fn ops(target: &Target, names: &ResourceNames) -> Vec<Op> {
     let mut ops: Vec<Op> = names.pods.iter().map(|pod| data_access::op(target, pod, &[])).collect();
-    ops.extend([create(target, &[]), helper_pod::delete(target, &names.volume_readers)]);
+    ops.extend([
+        helper_pod::create(target, &[]),
+        helper_pod::delete(target, &names.volume_readers),
+    ]);
     ops
 }
 
@@ -76,16 +77,13 @@ pub(super) fn obstacle(
 
     // Even a failed call may have created some of the pods.
     let outcome = run
-        .require(create(target, &manifests).command())
+        .require(
+            helper_pod::create(target, &helper_pods::adapt_all(run, set, &manifests)).command(),
+        )
         .and_then(|_| wait_for_verdict(run, pods, data_dir.is_some()));
     run.progress.clear_pods();
     run.context.tools.run(delete.command()).ok();
     outcome
-}
-
-fn create(target: &Target, pods: &[Value]) -> Op {
-    let list = json!({"apiVersion": "v1", "kind": "List", "items": pods});
-    kubectl::create(target, Kind::Pod, vec![StdinPart::Text(list.to_string())])
 }
 
 /// An account can bring pull secrets and the right to use a user ID. If Helm has yet to create the
@@ -116,7 +114,7 @@ struct Template<'a> {
 impl<'a> Template<'a> {
     fn read(manifest: &'a Value, container: &'a str) -> Result<Self> {
         let pod = Ids::of(&manifest["spec"]["template"]["spec"])?;
-        let broker = Ids::of(volumes::container(manifest, container))?;
+        let broker = Ids::of(helper_pod::container(manifest, container))?;
         let ids = Ids {
             run_as_user: broker.run_as_user.or(pod.run_as_user),
             run_as_group: broker.run_as_group.or(pod.run_as_group),

@@ -41,7 +41,7 @@ fn states(broker: &Value, exporter: &Value) -> Value {
 #[test]
 fn a_helper_pod_leaves_the_running_broker_alone() {
     let pod = helper();
-    assert!(pod["metadata"]["labels"]["release"].is_null());
+    assert_eq!(pod["metadata"]["labels"]["release"], "mqctl-helper");
     assert_eq!(pod["spec"]["volumes"], json!([]));
     assert_eq!(pod["spec"]["nodeName"], "node-2");
     assert_eq!(pod["spec"]["containers"][1]["securityContext"]["runAsNonRoot"], true);

@@ -1,6 +1,7 @@
 //! `mqctl migrate --chart builtin` switches a release of the Bitnami or stable chart in place.
 
 mod afterward;
+mod house_rules;
 mod identity;
 mod killed;
 mod leave_bitnami;
@@ -45,6 +46,7 @@ pub(super) fn tests() -> Vec<Test> {
             .long(),
         with_own_image(Helm::Four, 1).test("switch, killed", |world| killed::run(world)).long(),
         with_own_image(Helm::Three, 1).test("ordinary after a switch", afterward::run).long(),
+        with_own_image(Helm::Four, 1).test("house rules for pods", house_rules::run).long(),
     ]
 }
 

@@ -10,8 +10,9 @@ use super::isolation;
 use super::manifests::{LABEL, Revision};
 use super::verdict::{Verdict, Watch};
 use crate::engine::execution::Execution;
+use crate::engine::helper_pods;
 use crate::kube::kubectl;
-use crate::kube::objects::{Kind, ObjectName};
+use crate::kube::objects::{self, Kind, ObjectName};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::operations::credentials::certificate;
@@ -101,7 +102,7 @@ fn start_and_watch(run: &Execution<'_>, revision: &Revision) -> Result<Verdict> 
             "activeDeadlineSeconds": limit.as_secs() + 10,
             // Long enough to read a failed broker's log.
             "ttlSecondsAfterFinished": 60,
-            "template": revision.trial_pod(&run.plan.target, &id, &secret_name),
+            "template": admitted_template(run, revision, &id, &secret_name),
         },
     });
     let mut secret = json!({
@@ -122,10 +123,25 @@ fn start_and_watch(run: &Execution<'_>, revision: &Revision) -> Result<Verdict> 
     let created = create(run, &job)?;
     let uid = created["metadata"]["uid"].as_str().context("the Job has no UID")?;
     secret["metadata"]["ownerReferences"] =
-        json!([{"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": uid}]);
+        json!([objects::reference_to("batch/v1", "Job", &created)]);
     create(run, &secret)?;
 
     Watch { run, revision, credentials: &credentials, id: &id, job_uid: uid }.verdict(limit)
+}
+
+fn admitted_template(run: &Execution<'_>, revision: &Revision, id: &str, secret: &str) -> Value {
+    let target = &run.plan.target;
+    let job = json!({"metadata": {"name": job_name(target).name}});
+
+    let mut pod = revision.trial_pod(target, id, secret);
+    pod["apiVersion"] = "v1".into();
+    pod["kind"] = "Pod".into();
+    pod["metadata"]["name"] = secret.into();
+    pod["metadata"]["ownerReferences"] = json!([objects::reference_to("batch/v1", "Job", &job)]);
+
+    let pod = helper_pods::adapt(run, &revision.set, pod);
+    let (labels, annotations) = (&pod["metadata"]["labels"], &pod["metadata"]["annotations"]);
+    json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": pod["spec"]})
 }
 
 fn add_credentials(files: &mut Value) -> Result<SecretStore> {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::isolation;
 use crate::kube::target::Target;
-use crate::kube::{gitops, helper_pod, objects};
+use crate::kube::{helper_pod, objects};
 use crate::profile::Release;
 use crate::rabbitmq::plugins;
 
@@ -17,7 +17,7 @@ pub(super) const LABEL: &str = "mqctl/trial";
 /// The parts of a Helm revision that a broker boots from.
 #[derive(Clone)]
 pub(super) struct Revision {
-    set: Value,
+    pub(super) set: Value,
     config_maps: Vec<Value>,
     container: String,
     /// Set if the deploy has yet to generate the certificate for these names.
@@ -71,8 +71,7 @@ impl Revision {
     }
 
     pub(super) fn broker(&self) -> &Value {
-        let mut containers = items(&self.spec()["containers"]);
-        containers.find(|it| it["name"] == *self.container).unwrap_or(&Value::Null)
+        helper_pod::container(&self.set, &self.container)
     }
 
     pub(super) fn image(&self) -> &str {
@@ -122,7 +121,13 @@ impl Revision {
         });
 
         // The priority class is left out, so that the trial doesn't preempt other pods.
-        for key in ["serviceAccountName", "securityContext", "imagePullSecrets", "tolerations"] {
+        for key in [
+            "serviceAccountName",
+            "securityContext",
+            "hostUsers",
+            "imagePullSecrets",
+            "tolerations",
+        ] {
             spec[key] = next[key].clone();
         }
         helper_pod::copy_placement(&mut spec, next);
@@ -142,11 +147,7 @@ impl Revision {
         labels.insert(LABEL.to_owned(), id.into());
 
         // An annotation may make a webhook inject files that the broker needs.
-        let template = &self.set["spec"]["template"];
-        let mut annotations = template["metadata"]["annotations"].as_object().cloned();
-        if let Some(annotations) = &mut annotations {
-            annotations.retain(|key, _| !gitops::is_tracking_key(key));
-        }
+        let annotations = helper_pod::annotations(&self.set);
         json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": spec})
     }
 
@@ -204,6 +205,14 @@ fn pull_only(sidecar: &Value) -> Value {
     let mut container = json!({"command": ["true"]});
     for key in ["name", "image", "imagePullPolicy", "securityContext", "resources"] {
         container[key] = sidecar[key].clone();
+    }
+
+    // A policy may require probes. The container is long gone before the first one.
+    for key in ["livenessProbe", "readinessProbe", "startupProbe"] {
+        if !sidecar[key].is_null() {
+            container[key] = sidecar[key].clone();
+            container[key]["initialDelaySeconds"] = 60.into();
+        }
     }
     container
 }

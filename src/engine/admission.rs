@@ -1,0 +1,139 @@
+//! Refuses to stop a working broker if the API server would deny the pod that replaces it. The
+//! plan's calls show whether it does that, so no planner has to ask.
+
+use anyhow::Result;
+
+use super::Plan;
+use crate::chart::refusal::values_to_change;
+use crate::context::Context;
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::kube::kubectl;
+use crate::kube::op::{Effect, Op};
+use crate::live::preview::admission::{self, Verdict};
+use crate::live::refusals::refusal;
+use crate::live::rendered::RenderedRelease;
+use crate::live::state::ClusterState;
+use crate::text::mqctl;
+use crate::text::printable::one_line;
+
+const NO_WAY_BACK: &str = "the API server would deny the current pods";
+
+/// A plan removes the pod of a working broker, for another one to take its place.
+#[derive(Clone, Copy)]
+pub(super) struct Replacement {
+    /// The position of the first step that does so.
+    step: usize,
+    /// Another broker is already down, and a precaution must not block its repair.
+    may_be_repair: bool,
+}
+
+impl Replacement {
+    /// A rollback doesn't count, because it may be the only way out.
+    pub(super) fn find(context: &Context, plan: &Plan) -> Result<Option<Self>> {
+        let Plan { target, names, .. } = plan;
+        let is_rollback = plan.lease.as_ref().is_some_and(|request| request.abandons);
+        let ops: Vec<Vec<Op>> = plan.steps.iter().map(|step| step.ops(target, names)).collect();
+
+        let step_for = |pod: &str| first_replacing(&ops, pod, &target.release);
+        let mut replaced = names.pods.iter().filter(|pod| step_for(pod).is_some()).peekable();
+        if is_rollback || plan.starts_from_outage || replaced.peek().is_none() {
+            return Ok(None);
+        }
+
+        // A reinstall is planned as if the release were already gone, so the plan can't tell.
+        let mut subjects: Vec<String> = replaced.map(|pod| format!("pod/{pod}")).collect();
+        subjects.push(format!("statefulset/{}", names.stateful_set));
+        let found = context.tools.read(&kubectl::get(target, &subjects)).require()?;
+        let state = ClusterState::from_objects(&found, names)?;
+
+        let may_be_repair = state.stateful_set.as_ref().is_none_or(|set| set.ready < set.replicas);
+        Ok(state.ready().filter_map(step_for).min().map(|step| Self { step, may_be_repair }))
+    }
+
+    /// `revisions` are what the plan deploys, or `None` for one that Helm couldn't render.
+    ///
+    /// # Errors
+    /// The new pods would be denied (exit code 78).
+    pub(super) fn check(
+        self,
+        context: &Context,
+        plan: &mut Plan,
+        revisions: &[Option<RenderedRelease>],
+    ) -> Result<()> {
+        let judge = |next| admission::of_replacement(&context.tools, &plan.target, next);
+        let verdicts = revisions.iter().map(|revision| match revision {
+            Some(next) => judge(Some(next.objects())),
+            None => Verdict::Unchecked("Helm couldn't render the chart".to_owned()),
+        });
+        let verdict = verdicts.max().unwrap_or_else(|| judge(None));
+        context.stop_if_interrupted()?;
+
+        let (warning, reason) = match verdict {
+            Verdict::Admitted => return Ok(()),
+            Verdict::Unchecked(reason) => {
+                ("mqctl couldn't check that the new pods will be admitted".to_owned(), reason)
+            }
+            Verdict::NoWayBack(reason) => {
+                self.close_way_back(plan);
+                (format!("there is no way back, because {NO_WAY_BACK}"), reason)
+            }
+            Verdict::Denied(reason) if !self.may_be_repair => {
+                return Err(denial(plan, &reason, !revisions.is_empty()).into());
+            }
+            Verdict::Denied(reason) | Verdict::Doubtful(reason) => {
+                plan.steps[self.step].needs_release_name = Some("the new pods may be denied");
+                let risk = "a stopped broker may not come back, because its pod failed a dry run";
+                (risk.to_owned(), reason)
+            }
+        };
+        plan.warnings.push(format!("{warning}: {}", one_line(&reason)).into());
+        Ok(())
+    }
+
+    /// An automatic rollback would trade a broker that serves badly for one that can't start.
+    fn close_way_back(self, plan: &mut Plan) {
+        plan.rollback_obstacle = Some(NO_WAY_BACK);
+        for (_, text) in
+            plan.notes.explanations.iter_mut().filter(|(label, _)| *label == "Rollback")
+        {
+            *text = format!("None, because {NO_WAY_BACK}");
+        }
+
+        if !self.may_be_repair {
+            plan.steps[self.step].needs_release_name = Some("this change has no way back");
+        }
+    }
+}
+
+/// The position of the first step that removes the pod, unless the plan leaves its broker stopped.
+/// `steps` has the operations of each step.
+fn first_replacing(steps: &[Vec<Op>], pod: &str, release: &str) -> Option<usize> {
+    let starts_brokers = |op: &Op| match op.effect() {
+        Effect::Deploys { release: deployed } => deployed == release,
+        effect => *effect == Effect::StartsBrokers,
+    };
+
+    (0..steps.len()).find(|&step| {
+        let comes_back = steps[step..].iter().flatten().any(starts_brokers);
+        steps[step].iter().any(|op| op.removes(pod) && (comes_back || op.restarts(pod)))
+    })
+}
+
+fn denial(plan: &Plan, reason: &str, deploys: bool) -> Failure {
+    let message = format!("the API server would deny the brokers' new pods: {}", one_line(reason));
+
+    let advice = plan.profile_keys.and_then(|keys| values_to_change(reason, keys));
+    let advice = advice.as_deref().unwrap_or("change the pod fields that the message lists");
+
+    let next = if !deploys && plan.profile_keys.is_some() {
+        mqctl!["upgrade", plan.profile_name()].comment("applies the profile")
+    } else if let Some(fallback) = &plan.fallback {
+        fallback.way_forward()
+    } else {
+        "then run the same command again".into()
+    };
+    refusal(ErrorCode::Admission, &message)
+        .hint(format!("{advice}, or ask an administrator for an exception or a larger quota"))
+        .hint(next)
+}

@@ -1,0 +1,167 @@
+//! Asks the API server whether it would admit a pod. It accepts a StatefulSet whose pods it would
+//! deny, so only a dry run of the pod itself can tell.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::quota::Quotas;
+use crate::chart::refusal::names_pod_field;
+use crate::kube::kubectl;
+use crate::kube::objects::{self, rabbitmq_cluster, stateful_set};
+use crate::kube::target::Target;
+use crate::kube::tools::Tools;
+use crate::system::parallel;
+use crate::system::process::StdinPart;
+
+/// Whether the brokers' pods can be replaced, from best to worst. Each has the API server's reason.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Verdict {
+    Admitted,
+    Unchecked(String),
+    /// Only the current pods would be denied.
+    NoWayBack(String),
+    /// The dry run was denied, but the real pod might not be.
+    Doubtful(String),
+    Denied(String),
+}
+
+/// The API server's answer for one pod.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum Answer {
+    Admitted,
+    Denied(String),
+    Unknown(String),
+}
+
+/// Judges the pods of the revision with the objects `next`, or else those of the live StatefulSet.
+pub(crate) fn of_replacement(tools: &Tools, target: &Target, next: Option<&[Value]>) -> Verdict {
+    judge(tools, target, next).unwrap_or_else(|error| Verdict::Unchecked(format!("{error:#}")))
+}
+
+fn judge(tools: &Tools, target: &Target, next: Option<&[Value]>) -> Result<Verdict> {
+    let subject = [format!("statefulset/{}", target.stateful_set)];
+    let Some(old) = tools.read(&kubectl::get(target, &subject)).require()?.pop() else {
+        return Ok(Verdict::Unchecked("the pods have no StatefulSet".to_owned()));
+    };
+    let new = next.map_or_else(|| old.clone(), |objects| next_set(target, &old, objects));
+
+    let ask_for = |set: &Value| ask(tools, target, &stateful_set::pod_of(set, 0));
+    let (for_new, for_old) = if next.is_some() {
+        parallel::both(|| ask_for(&new), || ask_for(&old))
+    } else {
+        let answer = ask_for(&old);
+        (answer.clone(), answer)
+    };
+
+    // A chart may bring the very object that lets its pods in.
+    let rules = ["LimitRange", "PriorityClass", "ResourceQuota", "RuntimeClass", "PolicyException"];
+    let changes_rules = next.into_iter().flatten().any(|it| rules.contains(&objects::kind(it)));
+    let denied = if changes_rules { Verdict::Doubtful } else { Verdict::Denied };
+
+    // The change may fix a field that `next_set` had to take from the old pod.
+    let may_be_guessed = |reason: &str| {
+        next.is_some() && (target.has_operator || reason.to_lowercase().contains("account"))
+    };
+
+    let denies_both = for_new == for_old;
+    let verdict = match (for_new, for_old) {
+        (Answer::Unknown(reason), _) => Verdict::Unchecked(reason),
+        (Answer::Denied(reason), _) if denies_both && may_be_guessed(&reason) => {
+            Verdict::Doubtful(reason)
+        }
+        (Answer::Denied(reason), _) if denies_both && may_be_about_user(tools, target, &reason) => {
+            let signs = ["user", "controller", "directly", "by hand"];
+            let is_about_user = signs.iter().any(|sign| reason.to_lowercase().contains(sign));
+            if is_about_user { Verdict::Unchecked(reason) } else { Verdict::Doubtful(reason) }
+        }
+        (Answer::Denied(reason), _) => return Ok(denied(reason)),
+        (Answer::Admitted, Answer::Denied(reason)) => Verdict::NoWayBack(reason),
+        (Answer::Admitted, _) => Verdict::Admitted,
+    };
+
+    let shortfall = Quotas::fetch(tools, target)?.shortfall_for_pods(tools, &new)?;
+    Ok(shortfall.map_or(verdict, denied))
+}
+
+/// The StatefulSet once these objects are deployed, as far as mqctl can tell.
+fn next_set(target: &Target, old: &Value, objects: &[Value]) -> Value {
+    let find = |kind, name: &Value| {
+        objects.iter().find(|it| objects::kind(it) == kind && it["metadata"]["name"] == *name)
+    };
+
+    let Some(mut new) = find("StatefulSet", &old["metadata"]["name"]).cloned() else {
+        // Only the operator knows the whole pod.
+        let mut new = old.clone();
+        let cluster = find(rabbitmq_cluster::KIND, &json!(target.release)).unwrap_or(&Value::Null);
+        if let Some(broker) = new.pointer_mut("/spec/template/spec/containers/0") {
+            for key in
+                ["image", "resources"].into_iter().filter(|it| !cluster["spec"][it].is_null())
+            {
+                broker[key] = cluster["spec"][key].clone();
+            }
+        }
+        return new;
+    };
+
+    // The API server denies a pod whose service account Helm has yet to create.
+    let current = &old["spec"]["template"]["spec"]["serviceAccountName"];
+    if let Some(account) = new.pointer_mut("/spec/template/spec/serviceAccountName")
+        && find("ServiceAccount", account).is_some()
+    {
+        account.clone_from(current);
+    }
+    new
+}
+
+/// A policy that denies even the running pods is either newer than they are, or lets only their
+/// controller through. Most users can't read it, which leaves only its message.
+fn may_be_about_user(tools: &Tools, target: &Target, reason: &str) -> bool {
+    let is_policy = reason.contains("denied request") || reason.contains("denied the request");
+    is_policy && !names_pod_field(reason) && policy_checks_user(tools, target, reason).is_none()
+}
+
+/// Sends the pod as a server-side dry run. A full quota is no denial here, because the pods that
+/// will make room still count.
+pub(crate) fn ask(tools: &Tools, target: &Target, pod: &Value) -> Answer {
+    // The pod's variables may hold passwords.
+    let call = kubectl::dry_run_create(target, vec![StdinPart::hidden("pod", pod.to_string())]);
+    let reply = match tools.run(&call.with_timeout(Duration::from_secs(30))) {
+        Ok(reply) if reply.success() => return Answer::Admitted,
+        Ok(reply) => reply,
+        Err(error) => return Answer::Unknown(format!("{error:#}")),
+    };
+
+    // A policy may list its requirements over several lines.
+    let lines: Vec<&str> = kubectl::error_lines(&reply.stderr).map(str::trim).collect();
+    let message = lines.join(" ");
+    let reason = message.split_once("\"STDIN\": ").map_or(&*message, |(_, it)| it).to_owned();
+    let says = |signs: &[&str]| signs.iter().any(|sign| message.contains(sign));
+
+    // The API server checks the quota and the name last.
+    if says(&["(AlreadyExists)", "exceeded quota: "]) {
+        return Answer::Admitted;
+    }
+    if !says(&[" is forbidden: ", " is invalid: ", "denied the request"]) {
+        return Answer::Unknown(kubectl::last_error_line(&reply));
+    }
+
+    let is_not_ready = says(&["status unknown for quota", "not yet ready to handle request"]);
+    let depends_on_user =
+        says(&["cannot create resource", "security context constraint", "PodSecurityPolicy"]);
+    if is_not_ready || depends_on_user || policy_checks_user(tools, target, &reason) == Some(true) {
+        return Answer::Unknown(reason);
+    }
+    Answer::Denied(reason)
+}
+
+/// Whether the policy that the reason names looks at who asks. `None` if mqctl can't read it.
+fn policy_checks_user(tools: &Tools, target: &Target, reason: &str) -> Option<bool> {
+    let (_, rest) = reason.split_once("ValidatingAdmissionPolicy '")?;
+    let (name, _) = rest.split_once('\'')?;
+
+    let query = kubectl::get(target, &[format!("validatingadmissionpolicy/{name}")]);
+    let rules = tools.read(&query).visible().pop()?["spec"].to_string();
+    Some(rules.contains("userInfo") || rules.contains("authorizer"))
+}
