@@ -14,11 +14,10 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::observe::permissions::{EXPOSE_PERMISSIONS, UNEXPOSE_PERMISSIONS};
 use crate::live::observe::{StateQuery, require_can_change, require_permissions};
-use crate::operations::expose::{closed_ports, open_users, planner};
+use crate::operations::expose::{open_users, planner, ports};
 use crate::profile::exposure::{self, ExposedPort, Exposure, ServiceType, SourceRange};
 use crate::profile::{Profile, Release};
 use crate::system::parse_error;
-use crate::text::{Text, mqctl};
 
 /// Make a cluster reachable from outside Kubernetes
 ///
@@ -93,23 +92,15 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
     require_can_change(&state, target)?;
     let mut plan = planner::expose(&input)?;
     plan.warnings.extend(open_users::refuse(context, &release, &state, &[])?);
-    plan.warnings.extend(closed_ports::refuse(context, &release, &state, &exposure.ports)?);
-    if profile.restricts_clients() {
-        plan.warnings.push(Text::from(format!(
-            "`networkPolicy.clients` may block these ports until you add them to \
-             `expose.ports` and run `{}`",
-            mqctl!["upgrade"]
-        )));
-    }
+    plan.warnings.extend(ports::check(context, &release, &state, &exposure.ports)?);
     context.run_plan(&plan)
 }
 
 /// Merges the flags into the profile's `expose` settings. Flags take precedence.
 fn desired_exposure(args: &ExposeArgs, profile: &Profile) -> Result<Exposure> {
-    let has_only_tls = profile.has_only_tls_listeners();
     let mut exposure = match &profile.expose {
         Some(exposure) => exposure.clone(),
-        None if has_only_tls => Exposure::with_tls(),
+        None if profile.has_only_tls_listeners() => Exposure::with_tls(),
         None => Exposure::default(),
     };
 
@@ -123,12 +114,6 @@ fn desired_exposure(args: &ExposeArgs, profile: &Profile) -> Result<Exposure> {
     }
     exposure.annotations.extend(args.annotations.iter().cloned());
 
-    if has_only_tls
-        && !args.remove
-        && let Some(message) = exposure.plain_port_problem()
-    {
-        return Err(Failure::before_changes(ErrorKind::Usage, message).into());
-    }
     if let Some(key) = exposure.load_balancer_only_field() {
         let message = format!("`{key}` requires type LoadBalancer, not NodePort");
         let hint = format!("remove `{key}` from the flags and from `expose` in the profile");

@@ -49,7 +49,7 @@ fn prepare(args: &ScaleArgs, context: &Context) -> Result<PreparedPlan> {
     let Release { profile, target, .. } =
         context.load_with_policy(args.name.as_deref(), LookupPolicy::Always)?;
     context.require_tools()?;
-    let (profile, profile_text) = with_replicas(context, profile, args.brokers)?;
+    let (profile, edit) = with_replicas(context, profile, args.brokers)?;
     let release = Release::new(profile, target);
 
     let local = prepare::read_local_credentials(context, &release.profile)?;
@@ -57,6 +57,9 @@ fn prepare(args: &ScaleArgs, context: &Context) -> Result<PreparedPlan> {
     let opt_ins = OptIns { scale: true, ..OptIns::default() };
     let mut prepared = prepare::prepare_for(context, &release, local, mode, opt_ins)?;
     prepared.plan.command = "scale";
+
+    // Only ask for a manual edit once the change is known to be possible.
+    let profile_text = edit.transpose()?;
 
     // Update the profile first, so that running `mqctl upgrade` after an interruption doesn't scale
     // back to the old size.
@@ -74,7 +77,7 @@ fn with_replicas(
     context: &Context,
     profile: Profile,
     replicas: u32,
-) -> Result<(Profile, Option<String>)> {
+) -> Result<(Profile, Option<Result<String, Failure>>)> {
     if profile.replicas == replicas {
         return Ok((profile, None));
     }
@@ -86,8 +89,12 @@ fn with_replicas(
         let message = format!("could not update `replicas` in `{path}` automatically");
         let hint = Text::setting(format!("replicas: {replicas}"))
             .comment("set this in the profile, then try again");
-        return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into());
+        let failure = Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint);
+        return Ok((Profile { replicas, ..profile }, Some(Err(failure))));
     };
 
-    Ok((Profile { replicas, text: edited.text, warnings: edited.warnings, ..profile }, Some(text)))
+    Ok((
+        Profile { replicas, text: edited.text, warnings: edited.warnings, ..profile },
+        Some(Ok(text)),
+    ))
 }

@@ -11,8 +11,9 @@ use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::profile::Release;
 use crate::rabbitmq::plugins;
+use crate::rabbitmq::protocols::{CORE, PROTOCOLS, Protocol};
 use crate::system::secret::Secret;
-use crate::system::yaml;
+use crate::system::{conf, yaml};
 
 /// Bitnami's image writes `enabled_plugins` from the first. RabbitMQ itself reads the second.
 const PLUGIN_VARIABLES: [&str; 2] = ["RABBITMQ_PLUGINS", "RABBITMQ_ENABLED_PLUGINS"];
@@ -103,6 +104,50 @@ impl RenderedRelease {
             lists.extend(names.into_iter().flatten().filter_map(Value::as_str));
         }
         lists.into_iter().flat_map(plugins::parse_list).collect()
+    }
+
+    /// The listeners that the brokers are known to open.
+    pub(crate) fn listeners(&self) -> Vec<(Protocol, u16)> {
+        let enabled = self.plugins();
+        let mut listeners = Vec::new();
+        for protocol in PROTOCOLS {
+            let plugin = protocol.plugin;
+            if plugin == CORE || enabled.iter().any(|it| plugins::starts(it, plugin)) {
+                let ports = self.ports(protocol).into_iter().flatten();
+                listeners.extend(ports.map(|port| (protocol, port)));
+            }
+        }
+        listeners
+    }
+
+    /// The protocol's ports if its plugin is enabled. `None` if the objects don't tell.
+    pub(crate) fn ports(&self, protocol: Protocol) -> Option<Vec<u16>> {
+        let prefix = protocol.setting();
+        let default = (!protocol.uses_tls()).then_some(protocol.usual_port);
+
+        // The operator writes the listener settings itself.
+        if let Some(cluster) = self.of_kind(rabbitmq_cluster::KIND).next() {
+            let (tls, rabbitmq) = (&cluster["spec"]["tls"], &cluster["spec"]["rabbitmq"]);
+            let own = match default {
+                None if tls["secretName"].is_string() => protocol.usual_setting(),
+                Some(_) if tls["disableNonTLSListeners"] == true => format!("{prefix} = none"),
+                _ => String::new(),
+            };
+            let additional = rabbitmq["additionalConfig"].as_str().unwrap_or_default();
+            return conf::listener_ports(&[&own, additional], &prefix, default);
+        }
+
+        let files = self.files(".conf");
+        let terms = self.files("advanced.config");
+        if files.is_empty() || terms.iter().any(|it| it.reveal().contains("_listeners")) {
+            return None;
+        }
+
+        // These plugins drop their default listener once they have one with TLS.
+        let files: Vec<&str> = files.iter().map(Secret::reveal).collect();
+        let tls_ports = conf::listener_ports(&files, &prefix.replace("tcp", "ssl"), None);
+        let is_replaced = protocol.is_for_operators() && tls_ports.is_some_and(|it| !it.is_empty());
+        conf::listener_ports(&files, &prefix, default.filter(|_| !is_replaced))
     }
 
     /// Errs on the side of yes if a script or an unreadable variable has a say in the plugins.

@@ -8,6 +8,7 @@ use std::str::FromStr;
 
 use schemars::JsonSchema;
 
+use super::Profile;
 use crate::system::dns_names;
 use crate::system::parse_error::ParseError;
 
@@ -92,27 +93,6 @@ impl ExposedPort {
 
     pub(crate) fn is_encrypted(self) -> bool {
         (self.scheme.ends_with('s') && self.scheme != "ws") || self.scheme.ends_with("+tls")
-    }
-
-    /// The protocol's section in rabbitmq.conf, such as `web_mqtt`. AMQP has none.
-    fn section(self) -> Option<String> {
-        let plain = Self::ALL.into_iter().find(|plain| self.name.starts_with(plain.name))?;
-        (plain != Self::AMQP).then(|| plain.name.replace('-', "_"))
-    }
-
-    pub(crate) fn plugin(self) -> Option<String> {
-        self.section().map(|section| format!("rabbitmq_{section}"))
-    }
-
-    /// The rabbitmq.conf key that opens the port, split before its last part.
-    pub(crate) fn setting(self) -> (String, &'static str) {
-        let transport = if self.is_encrypted() { "ssl" } else { "tcp" };
-        let is_web = matches!(self.scheme, "http" | "https" | "ws" | "wss");
-        match self.section() {
-            None => (format!("listeners.{transport}"), "default"),
-            Some(section) if is_web => (format!("{section}.{transport}"), "port"),
-            Some(section) => (format!("{section}.listeners.{transport}"), "default"),
-        }
     }
 
     /// The port for the same protocol over TLS.
@@ -247,21 +227,16 @@ impl Default for Exposure {
     }
 }
 
+impl Profile {
+    pub(crate) fn exposed_ports(&self) -> impl Iterator<Item = ExposedPort> {
+        self.expose.iter().flat_map(|exposure| exposure.ports.iter().copied())
+    }
+}
+
 impl Exposure {
     /// Returns the default for TLS-only brokers.
     pub(crate) fn with_tls() -> Self {
         Self { ports: vec![ExposedPort::AMQPS], ..Self::default() }
-    }
-
-    /// Explains why an exposed port won't work with `tls.plainListeners: false`.
-    pub(crate) fn plain_port_problem(&self) -> Option<String> {
-        let plain =
-            self.ports.iter().find(|port| !port.is_encrypted() && port.name != "prometheus")?;
-        let encrypted = plain.encrypted()?;
-        Some(format!(
-            "`tls.plainListeners` is false; use the port `{}` instead of `{}`",
-            encrypted.name, plain.name
-        ))
     }
 
     /// Returns a field that is set even though it requires a load balancer and there is none.

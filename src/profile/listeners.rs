@@ -1,4 +1,4 @@
-//! The ports that a profile makes the brokers listen on, and whether clients can reach them.
+//! The ports that a profile makes the brokers listen on.
 
 use std::sync::LazyLock;
 
@@ -6,10 +6,9 @@ use regex::Regex;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::exposure::{ExposedPort, Exposure};
-use super::{Profile, Warning, ports};
+use super::exposure::ExposedPort;
+use super::{Profile, Warning};
 use crate::chart::{self, ChartFamily, ChartRef};
-use crate::rabbitmq::plugins;
 use crate::system::pattern::pattern;
 use crate::system::yaml::walk;
 use crate::text::mqctl;
@@ -30,10 +29,6 @@ static SETTING: LazyLock<Regex> = LazyLock::new(|| {
 /// Where charts usually set the Service's AMQP port.
 const SERVICE_PORT: [&[&str]; 2] = [&["service", "ports", "amqp"], &["service", "port"]];
 
-/// Ports that every known chart's Services expose: epmd, AMQP, distribution, management and
-/// Prometheus.
-const SERVED: [u16; 5] = [4369, 5672, 25672, 15672, 15692];
-
 /// A port opened by a rabbitmq.conf setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Listener {
@@ -41,13 +36,6 @@ struct Listener {
     setting: String,
     port: u16,
     tls: bool,
-}
-
-impl Listener {
-    /// The first part of the setting, such as `web_mqtt`.
-    fn protocol(&self) -> &str {
-        self.setting.split('.').next().unwrap_or_default()
-    }
 }
 
 /// An entry in the built-in chart's `service.ports` or `service.extraPorts`.
@@ -172,49 +160,14 @@ fn texts(values: &Map<String, Value>) -> impl Iterator<Item = &str> {
     walk(values).into_iter().filter_map(|(_, value)| value.as_str())
 }
 
-/// Warns about listeners with no Service port or no certificate, and about what breaks when
-/// plaintext AMQP is disabled.
+/// Warns about listeners without a certificate, and about what breaks when plaintext AMQP is
+/// disabled.
 pub(crate) fn warnings(profile: &Profile) -> Vec<Warning> {
     let listeners = Listeners::from_profile(profile);
 
-    let mut warnings = Vec::new();
-    for listener in &listeners.opened {
-        warnings.extend(missing_service_port(profile, &listeners, listener));
-    }
-    warnings.extend(missing_certificate(profile, &listeners));
+    let mut warnings = Vec::from_iter(missing_certificate(profile, &listeners));
     warnings.extend(needs_plain_amqp(profile, &listeners));
     warnings
-}
-
-fn missing_service_port(
-    profile: &Profile,
-    listeners: &Listeners,
-    listener: &Listener,
-) -> Option<Warning> {
-    let Listener { setting, port, .. } = listener;
-    let is_served = if profile.chart == ChartRef::Builtin && setting == ports::METRICS_PORT {
-        // The chart's monitors follow this setting, and don't need the client Service.
-        true
-    } else if listeners.has_fixed_service_ports() {
-        listeners.service_port_for(*port).is_some()
-    } else {
-        SERVED.contains(port)
-            || (listeners.by_chart && *port == ExposedPort::AMQPS.number())
-            || is_added_by_builtin(profile, listener)
-            || has_number(&profile.values, *port)
-    };
-
-    // A rejected setting is reported separately.
-    let is_refused = texts(&profile.values).flat_map(ports::closed).any(|closed| {
-        closed.setting == *setting && closed.refusal(&profile.chart, &profile.values).is_some()
-    });
-    if is_served || is_refused {
-        return None;
-    }
-
-    let fix = extra_port_fix(&profile.chart, listener);
-    let text = format!("`{setting}` opens port {port}, but no Service exposes it; {fix}");
-    Some(about_configuration(profile, text))
 }
 
 fn missing_certificate(profile: &Profile, listeners: &Listeners) -> Option<Warning> {
@@ -231,50 +184,20 @@ fn missing_certificate(profile: &Profile, listeners: &Listeners) -> Option<Warni
     Some(about_configuration(profile, format!("`{}` needs a certificate; {why}", listener.setting)))
 }
 
-fn needs_plain_amqp(profile: &Profile, listeners: &Listeners) -> Vec<Warning> {
-    const IS_OFF: &str = "plaintext AMQP is disabled (`listeners.tcp = none`)";
-    let exposure = profile.expose.as_ref();
-
-    let mut warnings = Vec::new();
-    if profile.has_only_tls_listeners() {
-        if let Some(text) = exposure.and_then(Exposure::plain_port_problem) {
-            warnings.push(Warning { path: "expose.ports".to_owned(), text });
-        }
-    } else if listeners.plain_is_off && listeners.amqp().0 == ExposedPort::AMQPS {
-        if exposure.is_some_and(|exposure| exposure.ports.contains(&ExposedPort::AMQP)) {
-            let text = format!("{IS_OFF}; use `amqps` instead of `amqp`");
-            warnings.push(Warning { path: "expose.ports".to_owned(), text });
-        }
-        if profile.chart != ChartRef::Builtin {
-            let text = format!(
-                "{IS_OFF}, so `{}` cannot move messages out of this release",
-                mqctl!["migrate"]
-            );
-            warnings.push(about_configuration(profile, text));
-        }
-    }
-    warnings
+fn needs_plain_amqp(profile: &Profile, listeners: &Listeners) -> Option<Warning> {
+    let is_off = listeners.plain_is_off && listeners.amqp().0 == ExposedPort::AMQPS;
+    let text = format!(
+        "plaintext AMQP is disabled (`listeners.tcp = none`), so `{}` cannot move messages out of \
+         this release",
+        mqctl!["migrate"]
+    );
+    (is_off && profile.chart != ChartRef::Builtin).then(|| about_configuration(profile, text))
 }
 
 /// A warning on whichever field holds the rabbitmq.conf lines.
 fn about_configuration(profile: &Profile, text: String) -> Warning {
     let field = if profile.has_shortcut("configuration") { "configuration" } else { "values" };
     Warning { path: field.to_owned(), text }
-}
-
-/// Whether the built-in chart adds the listener's port to its Service, as it does for the default
-/// ports of enabled plugins. Source: `templates/_ports.tpl`.
-fn is_added_by_builtin(profile: &Profile, listener: &Listener) -> bool {
-    let protocol = listener.protocol();
-    let plugin = format!("rabbitmq_{protocol}");
-    let is_default_port = ExposedPort::ALL.iter().any(|port| {
-        port.number() == listener.port && port.name().starts_with(&protocol.replace('_', "-"))
-    });
-
-    profile.chart == ChartRef::Builtin
-        && is_default_port
-        && profile.builtin_plugins().iter().any(|enabled| plugins::starts(enabled, &plugin))
-        && (!listener.tls || profile.tls_secret().is_some())
 }
 
 /// Whether the values contain this port as a number or a string. Charts use both.
@@ -291,28 +214,4 @@ fn mounts_files(values: &Map<String, Value>) -> bool {
         let key = path.last().map_or_else(String::new, |key| key.to_lowercase());
         !is_in_list && (key.ends_with("volumemounts") || key == "extrasecrets")
     })
-}
-
-/// Explains how to add the listener's port to the chart's Service.
-fn extra_port_fix(chart: &ChartRef, listener: &Listener) -> String {
-    if !chart.hints().is_some_and(|hints| hints.has_extra_ports) {
-        return "add it to the Service in the chart's values, or create a separate Service"
-            .to_owned();
-    }
-
-    let mut name = listener.protocol().replace('_', "-");
-    if listener.tls {
-        name.push_str("-tls");
-    }
-    // Kubernetes limits port names to 15 characters.
-    let name = name.get(..15).unwrap_or(&name).trim_end_matches('-');
-
-    let port = listener.port;
-    let entry = match chart {
-        ChartRef::Builtin => format!("{{name: {name}, port: {port}}}"),
-        ChartRef::External(_) | ChartRef::Unknown => {
-            format!("{{name: {name}, port: {port}, targetPort: {port}}}")
-        }
-    };
-    format!("set values: {{service: {{extraPorts: [{entry}]}}}}")
 }

@@ -1,9 +1,12 @@
 //! The protocols that a broker can listen for, and the plugin that provides each one.
 
-use super::setup::Listener;
+use super::plugins;
+use super::setup::{Listener, Listeners};
 
 /// RabbitMQ itself, for the protocols that need no plugin.
 pub(crate) const CORE: &str = "rabbit";
+/// The ports of epmd and Erlang distribution, which aren't for clients.
+pub(crate) const CLUSTERING_PORTS: [u16; 2] = [4369, 25672];
 pub(crate) const MANAGEMENT: &str = "rabbitmq_management";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,5 +51,41 @@ impl Protocol {
 
     pub(crate) fn uses_tls(self) -> bool {
         self.name.starts_with("https") || self.name.ends_with("/ssl")
+    }
+
+    pub(crate) fn is_http(self) -> bool {
+        self.name.starts_with("http")
+    }
+
+    /// People and monitoring can get to these without a Service.
+    pub(crate) fn is_for_operators(self) -> bool {
+        [MANAGEMENT, "rabbitmq_prometheus"].contains(&self.plugin)
+    }
+
+    /// Whether this is the same protocol as `plain`, over TLS or WebSockets.
+    pub(crate) fn can_replace(self, plain: Self) -> bool {
+        self != plain && !plain.uses_tls() && plugins::starts(self.plugin, plain.plugin)
+    }
+
+    /// The prefix of the rabbitmq.conf keys that set its ports, such as `mqtt.listeners.tcp`.
+    pub(crate) fn setting(self) -> String {
+        let transport = if self.uses_tls() { "ssl" } else { "tcp" };
+        match self.plugin.strip_prefix("rabbitmq_") {
+            None => format!("listeners.{transport}"),
+            Some(section) if self.is_http() => format!("{section}.{transport}"),
+            Some(section) => format!("{section}.listeners.{transport}"),
+        }
+    }
+
+    /// The rabbitmq.conf line that opens its usual port.
+    pub(crate) fn usual_setting(self) -> String {
+        let name = if self.is_http() { "port" } else { "default" };
+        format!("{}.{name} = {}", self.setting(), self.usual_port)
+    }
+}
+
+impl Listeners {
+    pub(crate) fn for_clients(&self) -> Vec<(Protocol, u16)> {
+        self.open.iter().filter_map(|it| Some((Protocol::of(it)?, it.port))).collect()
     }
 }

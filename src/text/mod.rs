@@ -103,6 +103,15 @@ impl Text {
         joined
     }
 
+    /// Numbers the things that a user has to do, if there are several.
+    pub(crate) fn steps(steps: Vec<Self>) -> Self {
+        if steps.len() == 1 {
+            return Self::join(steps, "");
+        }
+        let numbered = steps.into_iter().zip(1..).map(|(step, n)| text![format!("({n}) "), step]);
+        Self::join(numbered, "; ")
+    }
+
     pub fn is_empty(&self) -> bool {
         self.to_string().is_empty()
     }

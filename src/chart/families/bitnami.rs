@@ -182,7 +182,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         has_pull_secret_objects: false,
         variables: Some("extraEnvVars"),
         amqp_service_port: NEW,
-        has_extra_ports: true,
+        extra_ports: (&["service", "extraPorts"], Some("targetPort")),
         fixes: LintFixes {
             parallel: Some("podManagementPolicy: Parallel"),
             rolling_update: Some("updateStrategy: {type: RollingUpdate}"),

@@ -140,7 +140,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         has_pull_secret_objects: false,
         variables: Some("extraEnvVars"),
         amqp_service_port: NONE,
-        has_extra_ports: false,
+        extra_ports: (&["extraPorts"], Some("containerPort")),
         fixes: LintFixes {
             parallel: Some("podManagementPolicy: Parallel"),
             rolling_update: None,

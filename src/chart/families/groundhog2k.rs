@@ -142,7 +142,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         has_pull_secret_objects: true,
         variables: Some("env"),
         amqp_service_port: NONE,
-        has_extra_ports: false,
+        extra_ports: (&["extraServices"], Some("containerPort")),
         fixes: LintFixes {
             parallel: Some("podManagementPolicy: Parallel"),
             rolling_update: Some("updateStrategyType: RollingUpdate"),

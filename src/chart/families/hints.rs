@@ -22,8 +22,9 @@ pub(crate) struct HintValues {
     pub(crate) variables: Option<&'static str>,
     /// The versions in which `service.ports.amqp` sets the client port.
     pub(crate) amqp_service_port: VersionRange,
-    /// Whether `service.extraPorts` adds ports to the Service.
-    pub(crate) has_extra_ports: bool,
+    /// The list that adds a Service port. An entry has a `name`, a `port`, and this key for the
+    /// broker's port.
+    pub(crate) extra_ports: (Path, Option<&'static str>),
     pub(crate) fixes: LintFixes,
 }
 
@@ -72,7 +73,7 @@ pub(crate) const BUILTIN_HINTS: HintValues = HintValues {
     has_pull_secret_objects: false,
     variables: Some("extraEnv"),
     amqp_service_port: NONE,
-    has_extra_ports: true,
+    extra_ports: (&["service", "extraPorts"], None),
     fixes: LintFixes {
         parallel: None,
         rolling_update: None,

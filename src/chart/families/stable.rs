@@ -120,7 +120,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         // `rabbitmq.env` only accepts literal strings.
         variables: None,
         amqp_service_port: NONE,
-        has_extra_ports: false,
+        extra_ports: (&["service", "extraPorts"], Some("targetPort")),
         fixes: LintFixes {
             parallel: Some("podManagementPolicy: Parallel"),
             rolling_update: Some("updateStrategy: {type: RollingUpdate}"),

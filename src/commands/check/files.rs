@@ -189,7 +189,7 @@ impl ProfileCheck {
         }
 
         problems.extend(self.definitions_problem());
-        for Failure { message, hints, .. } in &self.rendering.refusals {
+        if let Some(Failure { message, hints, .. }) = &self.rendering.refusal {
             problems.push(Problem { message: message.clone(), hint: hints.first().cloned() });
         }
         for message in self.sources.iter().filter_map(source_error) {
@@ -235,6 +235,7 @@ impl ProfileCheck {
         if let (Ok(profile), Ok(secrets)) = (&self.profile, &self.secrets) {
             lines.extend(unexpanded::in_secret_values(profile, &secrets.values));
         }
+        lines.extend(self.rendering.unreachable.iter().map(ToString::to_string));
         lines.extend(self.rendering.warning());
         lines
     }
@@ -283,7 +284,7 @@ impl ProfileCheck {
             Err(LoadError::ChartLookup(error)) => {
                 vec![ProfileError { position: None, path: "chart.ref", message: error.to_string() }]
             }
-            _ => self.rendering.refusals.iter().map(closed_port).collect(),
+            _ => self.rendering.refusal.iter().map(closed_port).collect(),
         };
         let risks = self
             .rendering

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
+use crate::diagnosis::forecast::ports::{self, ClosedPort};
 use crate::error;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -21,9 +22,9 @@ use crate::live::observe::{self, StateQuery};
 use crate::live::preview;
 use crate::live::preview::profile_objects::{self, ObjectSource};
 use crate::live::references::{self, Planned};
+use crate::live::rendered::RenderedRelease;
 use crate::live::state::{ClusterState, Existence};
 use crate::operations::deploy::preconditions;
-use crate::operations::expose::closed_ports;
 use crate::profile::{self, Release, draft};
 use crate::text::{Text, mqctl, text};
 use crate::ui::output;
@@ -87,9 +88,13 @@ pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     }
 
     let (checks, objects) = run_checks(context, &mut release)?;
-    if let Some(closed) = closed_ports::predict(&release, &objects).first() {
-        return Err(closed.refusal(&release.profile).into());
+    let revision = RenderedRelease::new(objects.clone());
+    if let Some(refusal) =
+        ClosedPort::refusal(&ClosedPort::predict(&release, &revision), &release.profile)
+    {
+        return Err(refusal.into());
     }
+    ports::of_chart(&release, &revision).into_iter().for_each(output::print_warning);
 
     let report = CheckReport {
         target: &release.target,

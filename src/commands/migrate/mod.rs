@@ -108,16 +108,17 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
     if is_in_place(args, &live)? {
         return in_place::run(context, &release);
     }
-    if args.to_chart.is_some()
-        && listeners::Listeners::from_profile(&release.profile).plain_is_off()
-    {
-        return Err(no_plain_listener(&release.profile.name).into());
-    }
 
     let release = live.release().clone();
     let old = SourceRelease::read(context, &release, live.into_state())?;
-    let new = NewRelease::find(args, context, &old)?;
-    side_by_side(args, context, old, &new)
+    let is_tls_only = args.to_chart.is_some()
+        && listeners::Listeners::from_profile(&release.profile).plain_is_off();
+    let last_obstacle = is_tls_only.then(|| no_plain_listener(&release.profile.name));
+    let new = NewRelease::find(args, context, &old).map_err(|error| match &last_obstacle {
+        Some(next) => Failure::from_error(error).hint(format!("also, {}", next.message)).into(),
+        None => error,
+    })?;
+    side_by_side(args, context, old, &new, last_obstacle)
 }
 
 /// A migration continues the way it began.
@@ -154,7 +155,7 @@ fn no_plain_listener(old: &str) -> Failure {
         "`{old}` has no plain AMQP listener (`listeners.tcp = none`), which mqctl needs to move \
          messages"
     );
-    let hint = "enable it for the duration of the migration, then try again";
+    let hint = "enable it for the duration of the migration, apply that change, then try again";
     Failure::before_changes(ErrorKind::Mismatch, message).hint(hint)
 }
 
@@ -164,6 +165,7 @@ fn side_by_side(
     context: &Context,
     mut old: SourceRelease<'_>,
     new: &NewRelease,
+    last_obstacle: Option<Failure>,
 ) -> Result<ExitCode> {
     let profile = &new.release.profile;
     let lease = old.lease();
@@ -227,6 +229,12 @@ fn side_by_side(
         backup: backup::file(context, &old.release.target)?,
         timeout: context.timeout_or(profile.timeouts.boot),
     })?;
+
+    // Only ask to give up TLS-only brokers once the migration is known to be possible.
+    if let Some(refusal) = last_obstacle {
+        plan.require_permissions()?;
+        return Err(refusal.into());
+    }
 
     plan.warnings.extend(new.warnings.iter().map(Text::from));
     plan.warnings.extend(user_warnings);

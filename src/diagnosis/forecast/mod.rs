@@ -9,3 +9,4 @@ pub mod drift;
 pub(crate) mod edited_chart;
 pub(crate) mod frozen_image;
 pub mod lint;
+pub(crate) mod ports;

@@ -2,32 +2,34 @@
 //!
 //! Source: Kubernetes documentation, Network Policies.
 
-use serde::Deserialize;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Metadata;
 use super::container::Container;
 use super::selector::Selector;
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct NetworkPolicy {
     pub(crate) metadata: Metadata,
     pub(crate) spec: Spec,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Spec {
     pub(crate) pod_selector: Selector,
-    /// The API server fills this in.
+    /// A chart may leave this for the API server to fill in.
     policy_types: Vec<String>,
     pub(crate) ingress: Vec<Rule>,
     pub(crate) egress: Vec<Rule>,
 }
 
 /// An empty list allows everything.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Rule {
     #[serde(alias = "from", alias = "to")]
@@ -35,15 +37,18 @@ pub(crate) struct Rule {
     pub(crate) ports: Vec<PortRange>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Peer {
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) pod_selector: Option<Selector>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) namespace_selector: Option<Selector>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ip_block: Option<Value>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct PortRange {
     pub(crate) port: Option<Port>,
@@ -69,9 +74,11 @@ impl NetworkPolicy {
     /// The rules for this pod's traffic, or `None` if the policy doesn't restrict it.
     pub(crate) fn rules_for(&self, pod: &Metadata, direction: Direction) -> Option<&[Rule]> {
         let Spec { pod_selector, policy_types, ingress, egress } = &self.spec;
+        let is_implied =
+            policy_types.is_empty() && (direction == Direction::Ingress || !egress.is_empty());
         let applies = self.metadata.namespace == pod.namespace
             && pod_selector.matches(pod)
-            && policy_types.iter().any(|kind| kind == <&str>::from(direction));
+            && (is_implied || policy_types.iter().any(|kind| kind == <&str>::from(direction)));
 
         applies.then_some(if direction == Direction::Ingress { ingress } else { egress })
     }
@@ -93,6 +100,15 @@ impl Rule {
 }
 
 impl Peer {
+    /// Whether this only stands for the pod and its replicas.
+    pub(crate) fn is_same_application(&self, pod: &Metadata) -> bool {
+        let (Some(selector), None) = (&self.pod_selector, &self.namespace_selector) else {
+            return false;
+        };
+        let is_name = |key: &String| key == "app" || key == "app.kubernetes.io/name";
+        selector.matches(pod) && selector.match_labels.keys().any(is_name)
+    }
+
     /// `home` is the policy's namespace, and `namespace` is the pod's. What can't be determined
     /// counts as a match: an address range, or the labels of a namespace that couldn't be read.
     pub(crate) fn may_match(
@@ -112,5 +128,23 @@ impl Peer {
         let has_labels = self.pod_selector.as_ref().is_none_or(|selector| selector.matches(pod));
 
         self.ip_block.is_some() || (is_in_namespace && has_labels)
+    }
+}
+
+impl fmt::Display for Peer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(block) = &self.ip_block {
+            return f.write_str(block["cidr"].as_str().unwrap_or("an address range"));
+        }
+
+        match self.pod_selector.as_ref().map(ToString::to_string) {
+            Some(labels) if !labels.is_empty() => write!(f, "pods with {labels}")?,
+            _ => f.write_str("all pods")?,
+        }
+        match self.namespace_selector.as_ref().map(ToString::to_string) {
+            None => f.write_str(" in its namespace"),
+            Some(labels) if labels.is_empty() => Ok(()),
+            Some(labels) => write!(f, " in namespaces with {labels}"),
+        }
     }
 }

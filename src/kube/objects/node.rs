@@ -1,6 +1,6 @@
 //! A Node, and the part of a `PersistentVolume` that ties it to one.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::Condition;
 use super::Metadata;
@@ -78,7 +78,7 @@ struct Term {
 }
 
 /// An entry of `matchExpressions`.
-#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
 pub(super) struct Requirement {
     key: String,

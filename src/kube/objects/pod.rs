@@ -60,6 +60,12 @@ impl PodSpec {
         self.containers.iter().chain(sidecars)
     }
 
+    /// Whether a container besides `main` declares this port, by number or name.
+    pub(crate) fn has_sidecar_on(&self, port: &str, main: &str) -> bool {
+        self.long_running_containers()
+            .any(|it| it.name != main && it.has_port(it.resolve_port(port)))
+    }
+
     pub fn all_containers(&self) -> impl Iterator<Item = &Container> {
         self.init_containers.iter().chain(&self.containers)
     }

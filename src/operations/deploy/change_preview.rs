@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::network_policies;
 use super::next_revision::NextRevision;
+use super::planner;
 use super::request::ChangeRequest;
 use super::steps::{recreate_statefulset, replaced_secrets};
 use crate::context::Context;
@@ -76,7 +77,6 @@ fn fetch_next_revision(
 
     let mut cannot_grow = None;
     if let Some(preview) = &preview {
-        network_policies::require_no_other(context, request, preview)?;
         cannot_grow = fetch_resize_error(context, request, preview)?;
     }
 

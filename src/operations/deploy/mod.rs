@@ -2,8 +2,8 @@
 //! `prepare` turns a `ChangeRequest` into a `ReleaseChange`, and `planner` turns that into steps.
 
 pub(crate) mod change_preview;
+mod client_access;
 mod khepri_migration;
-pub(crate) mod network_policies;
 pub mod next_revision;
 mod notes;
 pub(crate) mod object_changes;

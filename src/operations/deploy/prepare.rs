@@ -16,7 +16,7 @@ use super::revisions::Revisions;
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{distribution, recreate_statefulset, secret_values};
 use super::{
-    khepri_migration, network_policies, preconditions, prerequisites, references, scaling,
+    client_access, khepri_migration, preconditions, prerequisites, references, scaling,
     upgrade_path, version_check,
 };
 use crate::chart::lookup::LookupPolicy;
@@ -44,9 +44,8 @@ use crate::operations::backup::{move_volumes, schedule};
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::certificate;
 use crate::operations::definitions::export_first::{self, Export};
-use crate::operations::expose::{closed_ports, open_users};
+use crate::operations::expose::open_users;
 use crate::operations::pending_release;
-use crate::profile::exposure::ExposedPort;
 use crate::profile::{Profile, Release, unexpanded};
 use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::system::secret::MIN_SECRET_LENGTH;
@@ -310,7 +309,8 @@ fn plan_request(
     }
 
     // Find out what the revision takes away, and whether the cluster would accept it.
-    let fallout = Revisions::fetch(context, request, &preview)?.check(context, request, next)?;
+    let mut fallout =
+        Revisions::fetch(context, request, &preview)?.check(context, request, next)?;
     require_matching_chart(request, objects)?;
     require_new_objects_accepted(context, request, objects)?;
 
@@ -345,14 +345,16 @@ fn plan_request(
     additions.omissions.conflicts = conflicts;
     let DeployPlan { mut outline, mut phases } =
         planner::install(&change, Additions { scaling, pruning, late_import, ..additions })?;
+    let access = client_access::check(context, &change, objects)?;
+    fallout.breakage.extend(access.breakage);
     phases.helm = phases.helm.map(|step| fallout.declare(step));
     outline.warnings.extend(fallout.warning);
 
     if phases.helm.is_none() {
         outline.warnings.extend(references::check(context, &change)?);
     }
-    outline.warnings.extend(check_exposed_ports(context, &change, objects)?);
-    outline.warnings.extend(network_warnings(context, &change, objects)?);
+    outline.warnings.extend(access.warnings);
+    outline.warnings.extend(check_open_users(context, &change, objects)?);
     outline.warnings.extend(release.rehearsal_warning());
 
     let dead = dead_values::find(&context.tools, profile, &request.credentials.secrets);
@@ -574,46 +576,13 @@ fn plan_additions<'a>(
     Ok(additions)
 }
 
-/// A closed port that is already exposed only gets a warning, so that it can't block a repair.
-///
-/// # Errors
-/// The change would expose a port that nothing listens on.
-fn check_exposed_ports(
-    context: &Context,
-    change: &ReleaseChange<'_>,
-    objects: &[Value],
-) -> Result<Vec<Text>> {
-    let ChangeRequest { release, state, .. } = *change.request;
-    let profile = &release.profile;
-    let is_new = |port: &ExposedPort| {
-        let mut exposed = state.external.iter().flat_map(|service| &service.spec.ports);
-        exposed.all(|other| other.port != port.number())
-    };
-
-    // Helm hasn't rendered anything if only `expose` changed.
-    let adds_port = profile.expose.iter().flat_map(|exposure| &exposure.ports).any(is_new);
-    let has_default_chart = profile.uses_embedded_chart() && profile.values.is_empty();
-    let closed = if objects.is_empty() && adds_port && !has_default_chart {
-        closed_ports::predict(release, &super::change_preview::render_offline(context, change)?)
-    } else {
-        closed_ports::predict(release, objects)
-    };
-
-    if let Some(new) = closed.iter().find(|closed| is_new(&closed.port)) {
-        return Err(new.refusal(profile).into());
-    }
-    Ok(closed.iter().map(|closed| closed.refusal(profile).message.into()).collect())
-}
-
-/// Warns if the change may let more clients reach the brokers.
-///
 /// # Errors
 /// The change exposes brokers that have a user with a guessable password.
-fn network_warnings(
+fn check_open_users(
     context: &Context,
     change: &ReleaseChange<'_>,
     objects: &[Value],
-) -> Result<Vec<Text>> {
+) -> Result<Option<Text>> {
     let ChangeRequest { release, state, .. } = *change.request;
     let is_exposed_by_chart = objects.iter().any(|object| {
         object["kind"] == "Service"
@@ -621,10 +590,8 @@ fn network_warnings(
     });
     let adds_external_service = release.profile.expose.is_some() && state.external.is_none();
 
-    let mut warnings = Vec::new();
-    if state.stateful_set.is_some() && (is_exposed_by_chart || adds_external_service) {
-        warnings.extend(open_users::refuse(context, release, state, &[])?);
+    if state.stateful_set.is_none() || !(is_exposed_by_chart || adds_external_service) {
+        return Ok(None);
     }
-    warnings.extend(network_policies::warning(context, change));
-    Ok(warnings)
+    open_users::refuse(context, release, state, &[])
 }

@@ -176,7 +176,7 @@ impl Revisions {
 /// What the next revision takes away.
 #[derive(Default)]
 pub(super) struct Fallout {
-    breakage: Vec<String>,
+    pub(super) breakage: Vec<String>,
     /// Effects that don't need the release name in advance.
     announcements: Vec<String>,
     pub(super) intended: Intended,

@@ -28,10 +28,13 @@ pub(crate) fn prepare(
     let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
     let mut release = state.with_installed_version(&release);
     let tag = upgrade_path::target_tag(&release.profile, &state, version)?;
-    let profile_text = set_tag(context, &mut release.profile, &tag)?;
+    let edit = set_tag(context, &mut release.profile, &tag)?;
 
     let local = prepare::read_local_credentials(context, &release.profile)?;
     let mut prepared = prepare::prepare_for(context, &release, local, mode, opt_ins)?;
+
+    // Only ask for a manual edit once the upgrade is known to be possible.
+    let profile_text = edit.transpose()?;
     if !prepared.is_prerequisite
         && let Some(text) = profile_text
     {
@@ -41,7 +44,11 @@ pub(crate) fn prepare(
 }
 
 /// Sets the image tag in memory, and returns the profile's new contents if the tag changed.
-fn set_tag(context: &Context, profile: &mut Profile, tag: &str) -> Result<Option<String>> {
+fn set_tag(
+    context: &Context,
+    profile: &mut Profile,
+    tag: &str,
+) -> Result<Option<Result<String, Failure>>> {
     if profile.image.tag == tag {
         return Ok(None);
     }
@@ -53,12 +60,14 @@ fn set_tag(context: &Context, profile: &mut Profile, tag: &str) -> Result<Option
         let message = format!("cannot write the image tag `{tag}` to `{path}`");
         let hint =
             Text::setting(profile.line_for_tag(tag)).comment("in the profile; then try again");
-        return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into());
+        let failure = Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint);
+        tag.clone_into(&mut profile.image.tag);
+        return Ok(Some(Err(failure)));
     };
 
     profile.text = edited.text;
     profile.image = edited.image;
     profile.has_version = edited.has_version;
     profile.warnings = edited.warnings;
-    Ok(Some(text))
+    Ok(Some(Ok(text)))
 }

@@ -1,6 +1,6 @@
 //! Manages the Service for clients outside the cluster.
 
-pub(crate) mod closed_ports;
 pub(crate) mod external_address;
 pub(crate) mod open_users;
 pub mod planner;
+pub(crate) mod ports;

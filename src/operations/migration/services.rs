@@ -27,12 +27,10 @@ use crate::live::ownership::{self, belongs_to_release};
 use crate::live::refusals::refusal;
 use crate::live::state::{ClusterState, helm_records};
 use crate::profile::Release;
+use crate::rabbitmq::protocols::CLUSTERING_PORTS;
 use crate::system::dns_names::is_dns_name;
 use crate::system::process::StdinPart;
 use crate::text::mqctl;
-
-/// The ports for epmd and Erlang distribution. Some charts publish them, but clients never use them.
-const CLUSTERING_PORTS: [u16; 2] = [4369, 25672];
 
 /// Plans to keep every Service that the user has pointed away from the old brokers. Given the `new`
 /// release, also points the client Service to it.

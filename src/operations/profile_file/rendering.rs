@@ -5,17 +5,21 @@ use anyhow::Result;
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::lint;
+use crate::diagnosis::forecast::ports::{self, ClosedPort};
 use crate::error::Failure;
 use crate::live::preview::profile_objects::{ObjectSource, render_objects};
+use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
-use crate::operations::expose::closed_ports;
 use crate::profile::Release;
+use crate::text::Text;
 use crate::text::printable::one_line;
 
 #[derive(Default)]
 pub(crate) struct RenderingCheck {
     pub(crate) risks: Vec<Finding>,
-    pub(crate) refusals: Vec<Failure>,
+    pub(crate) refusal: Option<Failure>,
+    /// Warnings about listeners that clients couldn't reach.
+    pub(crate) unreachable: Vec<Text>,
     /// Why the chart wasn't rendered. That's no error, since it may need a cluster or a network.
     unrendered: Option<String>,
     is_rejected: bool,
@@ -25,8 +29,9 @@ impl RenderingCheck {
     pub(crate) fn run(context: &Context, release: &Release, state: &ClusterState) -> Result<Self> {
         let profile = &release.profile;
 
-        // Without values, the built-in chart has no risks to report.
-        let source = if profile.uses_embedded_chart() && profile.values.is_empty() {
+        // Without values or exposed ports, the built-in chart has nothing to report.
+        let is_default = profile.values.is_empty() && profile.expose.is_none();
+        let source = if profile.uses_embedded_chart() && is_default {
             ObjectSource::ByHelm(Vec::new())
         } else {
             render_objects(context, release, state)?
@@ -43,9 +48,10 @@ impl RenderingCheck {
         } else {
             lint::of_profile(release, &objects)
         };
-        let closed = closed_ports::predict(release, &objects);
-        let refusals = closed.iter().map(|port| port.refusal(profile)).collect();
-        Ok(Self { risks, refusals, unrendered, is_rejected })
+        let revision = RenderedRelease::new(objects);
+        let refusal = ClosedPort::refusal(&ClosedPort::predict(release, &revision), profile);
+        let unreachable = ports::of_chart(release, &revision);
+        Ok(Self { risks, refusal, unreachable, unrendered, is_rejected })
     }
 
     /// Helm's error, if it read the chart but couldn't render it.

@@ -1,7 +1,7 @@
 //! The built-in chart's values for a release that started on another chart.
 
 use super::good;
-use crate::profile::{Release, listeners};
+use crate::profile::Release;
 
 fn release(more: &str) -> Release {
     let profile = good(more);
@@ -52,20 +52,4 @@ fn clients_get_a_port_that_the_service_has() {
         let (protocol, _, port) = release(&text).client_address();
         assert_eq!((protocol.name(), port), expected, "{text}");
     }
-}
-
-#[test]
-fn warns_about_a_listener_that_fixed_ports_leave_out() {
-    let warnings = |service: &str| {
-        let profile = good(&format!(
-            "plugins: [rabbitmq_mqtt]\nvalues: {{service: {{{service}}}}}\nconfiguration: |\n  \
-             mqtt.listeners.tcp.default = 1883\n  prometheus.tcp.port = 9419\n"
-        ));
-        listeners::warnings(&profile).len()
-    };
-
-    let fixed = "ports: [{name: amqp, port: 5672}]";
-    assert_eq!(warnings("ports: []"), 0);
-    assert_eq!(warnings(fixed), 1);
-    assert_eq!(warnings(&format!("{fixed}, extraPorts: [{{name: mqtt, port: 1883}}]")), 0);
 }

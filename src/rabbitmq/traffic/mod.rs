@@ -58,6 +58,13 @@ pub struct ClientId {
     pub user: String,
 }
 
+impl ClientId {
+    /// False for a plugin, a probe or a forwarded port.
+    pub(crate) fn is_remote(&self) -> bool {
+        !matches!(self.address.as_str(), "" | "127.0.0.1" | "::1")
+    }
+}
+
 /// An idle connection or channel has no consumers and carried no messages during the sample. A
 /// short one opened and closed during the sample.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]

@@ -61,6 +61,9 @@ service:
   # From 8.27.0.
   epmdPortEnabled: true
   distPortEnabled: true
+  extraPorts: []
+# Enabled in the family from 12.9.0.
+networkPolicy: {enabled: false, extraIngress: []}
 # True in the family: from 14 on, and always. Here the nodes find each other without the API server.
 pdb: {create: false, minAvailable: "", maxUnavailable: 1}
 rbac: {create: false}

@@ -7,6 +7,7 @@ mod down;
 mod first_boot;
 mod from_command;
 mod full_shutdown;
+mod hints;
 mod journey;
 mod oldest;
 pub(crate) mod plain_helm;
@@ -23,6 +24,7 @@ pub(crate) fn tests() -> Vec<Test> {
         first_boot::tests(),
         from_command::tests(),
         full_shutdown::tests(),
+        hints::tests(),
         oldest::tests(),
         secret_values::tests(),
     ]

@@ -128,17 +128,12 @@ fn warns_if_outside_clients_cannot_get_through() {
     );
     let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(0);
     assert!(run.output().contains("`values.stream.brokers`"), "{run}");
-    world.profile(
-        "prodmq",
-        &format!("{PROFILE}values: {{networkPolicy: {{clients: [podSelector: {{}}]}}}}\n"),
-    );
-    let run = world.run(&["expose", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(run.output().contains("`networkPolicy.clients` may block"), "{run}");
 }
 
 #[test]
 fn default_policy_does_not_cancel_an_existing_one() {
-    let own = json!({"kind": "NetworkPolicy", "metadata": {"name": "deny"}});
+    let own =
+        json!({"kind": "NetworkPolicy", "metadata": {"name": "deny", "namespace": "rabbitmq"}});
     let list = |items| json!({"kind": "List", "items": items}).to_string();
     for (code, policies, exit) in
         [(0, list(json!([own])), 78), (1, String::new(), 78), (0, list(json!([])), 0)]
@@ -174,7 +169,8 @@ fn install_warns_if_it_opens_a_closed_namespace() {
             "namespace.rabbitmq",
             &json!({"kind": "Namespace", "metadata": {"name": "rabbitmq"}}),
         );
-        let policy = json!({"kind": "NetworkPolicy", "metadata": {"name": "deny"}, "spec": spec});
+        let metadata = json!({"name": "deny", "namespace": "rabbitmq"});
+        let policy = json!({"kind": "NetworkPolicy", "metadata": metadata, "spec": spec});
         world.respond(
             "kubectl * get networkpolicies *",
             0,

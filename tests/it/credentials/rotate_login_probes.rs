@@ -3,12 +3,14 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::charts::{external_chart_profile, external_release, use_external_chart};
 use crate::fixtures::cluster::stateful_set_with_policy;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{SECRETS_FILE, World};
 
 const ROTATE: [&str; 4] = ["credentials", "rotate", "prodmq", "--yes"];
+const SOURCE: &str = "work/profiles/password.txt";
+const NEW_PASSWORD: &str = "AnotherPasswordOf32LettersOrSo00";
 const LOGIN: &str =
     "curl -f --user user:$RABBITMQ_PASSWORD 127.0.0.1:15672/api/health/checks/alarms";
 
@@ -39,8 +41,9 @@ fn refuses_a_new_password_until_an_upgrade_replaces_the_probes() {
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the probes of `prodmq` may log in with the password, so changing it would make every pod unready; nothing was changed
-    hint: mqctl upgrade prodmq
-          # replaces these probes; then run the same command again
+    hint: (1) replace the probes:
+          mqctl upgrade prodmq
+          (2) run the same command again
     hint: mqctl delete prodmq && mqctl credentials rotate prodmq && mqctl install prodmq
           # changes it with downtime, keeping the volumes
     ");
@@ -139,11 +142,89 @@ fn each_rotation_during_a_downtime_makes_another_password() {
 fn says_to_put_the_old_password_back_before_the_upgrade() {
     let world = running("bitnami", "16.0.16", "");
     let file = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
-    world.write(SECRETS_FILE, &file.replace(PASSWORD, "AnotherPasswordOf32LettersOrSo00"));
+    world.write(SECRETS_FILE, &file.replace(PASSWORD, NEW_PASSWORD));
 
     let run = world.run(&ROTATE).assert_exit(78);
 
-    assert!(run.stderr.contains("hint: put the old password back"), "{run}");
+    assert!(run.stderr.contains("hint: (1) put the old password back"), "{run}");
+}
+
+/// The password comes from a file that mqctl can't write.
+fn with_source(chart: &str, version: &str) -> World {
+    let world = running(chart, version, "");
+    let source = "credentials: {password: {file: password.txt}}\n";
+    world.profile("prodmq", &(external_chart_profile(chart, "") + source));
+    world.write(SOURCE, PASSWORD);
+    world
+}
+
+#[test]
+fn the_first_refusal_lists_all_the_steps() {
+    let world = with_source("bitnami", "16.0.16");
+    assert_snapshot!(world.run(&ROTATE).assert_exit(78).stderr, @"
+    error: the probes of `prodmq` may log in with the password, so changing it would make every pod unready; nothing was changed
+    hint: (1) replace the probes:
+          mqctl upgrade prodmq
+          (2) put the new password in profiles/password.txt; (3) run the same command again
+    hint: or, with downtime: (1) stop the brokers, keeping their volumes:
+          mqctl delete prodmq
+          (2) put the new password in profiles/password.txt; (3) start them with it:
+          mqctl credentials rotate prodmq && mqctl install prodmq
+    ");
+
+    // The probes fail if the source is changed too early.
+    world.write(SOURCE, NEW_PASSWORD);
+    for pod in objects::PODS {
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
+    }
+    assert_snapshot!(world.run(&ROTATE).assert_exit(78).stderr, @"
+    error: the probes of `prodmq` may log in with the password, so changing it would make every pod unready; nothing was changed
+    hint: (1) put the old password back in profiles/password.txt for now; to see it:
+          mqctl credentials show prodmq --reveal
+          (2) replace the probes:
+          mqctl upgrade prodmq
+          (3) put the new password in profiles/password.txt; (4) run the same command again
+    hint: mqctl delete prodmq && mqctl credentials rotate prodmq && mqctl install prodmq
+          # changes it with downtime, keeping the volumes
+    ");
+}
+
+#[test]
+fn the_source_is_changed_during_the_downtime() {
+    let world = with_source("stable", "6.18.2");
+    assert_snapshot!(world.run(&ROTATE).assert_exit(78).stderr, @"
+    error: the probes of `prodmq` may log in with the password, so changing it would make every pod unready; nothing was changed
+    hint: (1) stop the brokers, keeping their volumes:
+          mqctl delete prodmq
+          (2) put the new password in profiles/password.txt; (3) start them with it:
+          mqctl credentials rotate prodmq && mqctl install prodmq
+    ");
+
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    world.run(&ROTATE).assert_exit(78).assert_unchanged();
+    world.write(SOURCE, NEW_PASSWORD);
+    world.run(&ROTATE).assert_exit(0);
+    let install = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    assert!(install.stderr.contains("Changed the password"), "{install}");
+}
+
+#[test]
+fn a_stopped_release_is_started_first() {
+    let world = with_source("bitnami", "16.0.16");
+    world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
+    let run = world.run(&ROTATE).assert_exit(78);
+    for step in ["(1) start the brokers", "(2) replace the probes", "(3) put the new password"] {
+        assert!(run.stderr.contains(step), "{run}");
+    }
+}
+
+#[test]
+fn adopt_mentions_the_downtime_before_the_profile_is_edited() {
+    let world = with_source("stable", "6.18.2");
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), "unknown", PASSWORD));
+
+    let run = world.run(&["credentials", "adopt", "prodmq", "--new-password"]).assert_exit(78);
+    assert!(run.stderr.contains("from the profile, then run:\n      mqctl delete prodmq"), "{run}");
 }
 
 #[test]

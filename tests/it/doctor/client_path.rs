@@ -121,6 +121,15 @@ fn finds_a_port_that_the_service_lacks() {
 }
 
 #[test]
+fn mentions_a_plugin_that_no_service_leads_to() {
+    let world = healthy();
+    edit_object(&world, "service.prodmq", |service| {
+        service["spec"]["ports"].as_array_mut().unwrap().pop();
+    });
+    assert_says(&world, &["healthy", "i PORT-MISMATCH  clients can't reach port 5552 (stream)"]);
+}
+
+#[test]
 fn a_pod_cannot_talk_doctor_into_exposing_a_port() {
     let world = healthy();
     edit_object(&world, "service.prodmq", |service| {

@@ -210,7 +210,7 @@ fn rotation_applies_no_other_change_of_the_profile() {
 
     let run = world.run(&ROTATE).assert_exit(78);
     run.assert_unchanged();
-    assert!(run.stderr.contains("hint: mqctl upgrade prodmq"), "{run}");
+    assert!(run.stderr.contains("(1) apply those:\n      mqctl upgrade prodmq"), "{run}");
 
     world.run(&UPGRADE).assert_exit(0);
     world.write("cluster/manifest", &next);

@@ -1,7 +1,7 @@
 //! API server errors that mqctl catches before creating anything: invalid values, policies and
 //! quotas.
 
-use crate::fixtures::charts::{external_release, rendered_revision, use_external_chart};
+use crate::fixtures::charts::{rendered_manifest, rendered_revision, use_external_chart};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
@@ -116,16 +116,18 @@ fn with_values(values: &str) -> World {
 }
 
 #[test]
-fn rejects_a_listener_without_a_service_port() {
-    let run = with_tls().run(&["check", "--offline", "prodmq"]).assert_exit(0);
+fn warns_about_a_listener_without_a_service_port() {
+    let files = "{enabled_plugins: '[rabbitmq_web_mqtt].', own.conf: web_mqtt.ssl.port = 15676}";
+    let manifest = rendered_manifest("bitnami") + "---\nkind: ConfigMap\ndata: " + files;
+    let world = with_tls();
+    world.respond("helm template *", 0, &manifest, "");
+
+    let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(0);
     assert!(
-        run.stderr.contains("`web_mqtt.ssl.port` opens port 15676, but no Service exposes it"),
+        run.stderr.contains("reach port 15676 (https/web-mqtt): no Service leads to it"),
         "{run}"
     );
-    assert!(
-        run.stderr.contains("extraPorts: [{name: web-mqtt-tls, port: 15676, targetPort: 15676}]"),
-        "{run}"
-    );
+    assert!(run.stderr.contains("{name: web-mqtt-tls, port: 15676, targetPort: 15676}]"), "{run}");
 }
 
 #[test]
@@ -141,23 +143,6 @@ fn prints_the_address_of_the_enabled_listener() {
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
         assert!(run.stdout.contains(address), "{run}");
     }
-}
-
-#[test]
-fn rejects_a_migration_without_a_plain_listener() {
-    let world = with_tls();
-    world.object("release", &external_release("16.0.16"));
-
-    let run = world
-        .run(&["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--yes"])
-        .assert_exit(78);
-    run.assert_unchanged();
-    assert!(
-        run.stderr.contains(
-            "(`listeners.tcp = none`), which mqctl needs to move messages; nothing was changed"
-        ),
-        "{run}"
-    );
 }
 
 #[test]

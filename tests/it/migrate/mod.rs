@@ -12,6 +12,7 @@ mod without_profile;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::charts::external_chart_profile;
 use crate::fixtures::commands::MIGRATE;
 use crate::fixtures::migrations::{
     MIGRATED_QUEUES, inventory, migration_waiting_for_publishers, ready_to_migrate, with_clients,
@@ -402,4 +403,23 @@ fn stops_waiting_for_messages_at_the_timeout() {
     Steps not run: Delete the shovels
     ");
     assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
+}
+
+#[test]
+fn asks_for_a_plain_listener_only_if_nothing_else_is_in_the_way() {
+    let world = ready_to_migrate();
+    let tls = ", auth: {tls: {enabled: true}}, extraConfiguration: listeners.tcp = none";
+    world.profile("prodmq", &external_chart_profile("bitnami", tls));
+
+    let first = world.run(&MIGRATE).assert_exit(78).stderr;
+    assert!(
+        first.contains("prodmq-next.yaml yourself") && first.contains("no plain AMQP"),
+        "{first}"
+    );
+
+    let new = "format: 1\nnamespace: rabbitmq\ntls: {generate: true}\nplugins: [rabbitmq_shovel]\n";
+    world.profile("prodmq-next", new);
+    let second = world.run(&MIGRATE).assert_exit(78);
+    second.assert_unchanged();
+    assert!(second.stderr.contains("error: `prodmq` has no plain AMQP listener"), "{second}");
 }

@@ -1,6 +1,7 @@
 //! `mqctl upgrade` and its plan: comparisons, early errors and step order.
 
 mod admission;
+mod client_access;
 mod compatibility;
 mod helm_records;
 mod hooks;

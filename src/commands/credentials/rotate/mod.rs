@@ -18,8 +18,8 @@ mod user;
 /// and starts all brokers, which disconnects clients.
 ///
 /// mqctl generates the new secret, unless the profile already has one that differs from the
-/// cluster's. If the secret comes from an external source, such as a command, change it there
-/// first. If interrupted, rerun the command to resume with the same secret.
+/// cluster's. If the secret comes from an external source, such as a command, mqctl tells
+/// you when to change it there. If interrupted, rerun the command to resume with the same secret.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl credentials rotate prodmq              change the password

@@ -9,10 +9,11 @@ use crate::chart::settings::{Place, Setting};
 use crate::chart::{self, POLICY};
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::Fix;
-use crate::diagnosis::forecast::lint::{ChartSetting, INTERNAL_PORTS};
+use crate::diagnosis::forecast::lint::ChartSetting;
 use crate::kube::objects::Service;
 use crate::kube::operator;
 use crate::profile::discovered::ConfText;
+use crate::rabbitmq::protocols::CLUSTERING_PORTS;
 use crate::system::secret::detector::contains_secret;
 use crate::system::yaml;
 use crate::system::yaml::merge;
@@ -392,12 +393,12 @@ fn prepend(snapshot: &Snapshot, list: &str, items: &[&str]) -> Option<Command> {
 }
 
 fn close_ports(snapshot: &Snapshot) -> Vec<Command> {
-    let ports = INTERNAL_PORTS.map(|port| json!({"port": port, "$patch": "delete"}));
+    let ports = CLUSTERING_PORTS.map(|port| json!({"port": port, "$patch": "delete"}));
     let patch = json!({"spec": {"ports": ports}}).to_string();
 
     let mut commands = Vec::new();
     for service in &snapshot.cluster.open_services {
-        if service.spec.ports.iter().any(|port| INTERNAL_PORTS.contains(&port.port.into())) {
+        if service.spec.ports.iter().any(|port| CLUSTERING_PORTS.contains(&port.port)) {
             let name = &service.metadata.name;
             commands.push(snapshot.kubectl(&["patch", "service", name, "--patch", &patch]));
         }

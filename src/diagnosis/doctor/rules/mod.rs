@@ -160,6 +160,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Access, Several(declared::listeners::behind_services)),
     (Layer::Access, Several(client_path::services::obstacles)),
     (Layer::Access, Several(client_path::services::without_pods)),
+    (Layer::Access, Release(client_path::services::unserved_plugins)),
     (Layer::Access, Release(client_path::services::bypassed_proxy)),
     (Layer::Access, Several(client_path::policies::blocking)),
     (Layer::Access, Several(client_path::ingresses::misrouted)),

@@ -4,17 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use serde_json::Value;
-
-use crate::kube::objects::container::Container;
 use crate::kube::objects::{Service, ServicePort, rabbitmq_cluster};
 use crate::live::applications::Applications;
 use crate::live::rendered::RenderedRelease;
+use crate::rabbitmq::protocols::PROTOCOLS;
 use crate::rabbitmq::service_level::{Intended, Restriction};
 use crate::rabbitmq::traffic::{BrokerFeatures, FeatureUse, Part, TrafficQuery};
 use crate::rabbitmq::versions::Series;
-use crate::system::conf;
-use crate::system::secret::Secret;
 use crate::text::numbers::format_number;
 use crate::text::printable::one_line;
 
@@ -24,16 +20,6 @@ pub(crate) const QUERY: TrafficQuery<'_> =
 
 /// How many objects, and how many applications, a plan lists for each removal.
 const LISTED: usize = 8;
-
-/// The settings for each protocol's plain and TLS listeners, and their usual ports.
-const LISTENERS: [(&str, u16, &str, u16); 6] = [
-    ("listeners.tcp", 5672, "listeners.ssl", 5671),
-    ("mqtt.listeners.tcp", 1883, "mqtt.listeners.ssl", 8883),
-    ("stomp.listeners.tcp", 61613, "stomp.listeners.ssl", 61614),
-    ("stream.listeners.tcp", 5552, "stream.listeners.ssl", 5551),
-    ("web_mqtt.tcp", 15675, "web_mqtt.ssl", 15676),
-    ("web_stomp.tcp", 15674, "web_stomp.ssl", 15673),
-];
 
 /// What the deployed revision offers clients and the next one doesn't.
 pub(crate) struct Removals {
@@ -50,29 +36,41 @@ impl Removals {
         next: &RenderedRelease,
         tag: &str,
     ) -> Option<Self> {
-        let (old, new) = (Offer::of(deployed)?, Offer::of(next)?);
+        let has_brokers = |it: &RenderedRelease| {
+            it.broker().is_some() || it.of_kind(rabbitmq_cluster::KIND).next().is_some()
+        };
+        if !has_brokers(deployed) || !has_brokers(next) {
+            return None;
+        }
 
-        let mut plugins = &old.plugins - &new.plugins;
+        let next_plugins = next.plugins();
+        let mut plugins = &deployed.plugins() - &next_plugins;
         if Series::parse(tag) >= Some(Series(4, 0)) {
             // The protocol is built in, and the plugin does nothing.
             plugins.remove("rabbitmq_amqp1_0");
         }
 
         let mut ports = BTreeMap::new();
-        for (port, target) in &old.service_ports {
-            if !new.service_ports.contains_key(port) {
-                ports.insert(*target, format!("Service port {port}"));
+        let remaining = service_ports(next);
+        for (port, target) in service_ports(deployed) {
+            if !remaining.contains_key(&port) {
+                ports.insert(target, format!("Service port {port}"));
             }
         }
-        if let Some((old, new)) = old.listeners.zip(new.listeners) {
-            for (port, has_tls) in &old - &new {
-                let kind = if has_tls { "TLS" } else { "non-TLS" };
+
+        // This includes the listeners of disabled plugins, which is harmless: they have no clients.
+        for protocol in PROTOCOLS.into_iter().filter(|it| !it.is_for_operators()) {
+            let Some((old, new)) = deployed.ports(protocol).zip(next.ports(protocol)) else {
+                continue;
+            };
+            let kind = if protocol.uses_tls() { "TLS" } else { "non-TLS" };
+            for port in old.into_iter().filter(|port| !new.contains(port)) {
                 ports.insert(port, format!("the {kind} listener on port {port}"));
             }
         }
 
         let removes = !plugins.is_empty() || !ports.is_empty();
-        removes.then_some(Self { plugins, next_plugins: new.plugins, ports })
+        removes.then_some(Self { plugins, next_plugins, ports })
     }
 
     /// Tells the rollout to expect these removals. The plan asks for the release name if they're in
@@ -146,79 +144,14 @@ fn list(items: impl Iterator<Item = String>) -> Vec<String> {
     lines
 }
 
-/// What one revision offers clients.
-struct Offer {
-    plugins: BTreeSet<String>,
-    /// Each port, and whether it uses TLS. `None` if the objects don't tell.
-    listeners: Option<BTreeSet<(u16, bool)>>,
-    /// The broker's port behind each Service port.
-    service_ports: BTreeMap<u16, u16>,
-}
-
-impl Offer {
-    /// Returns `None` if the objects don't include any brokers.
-    fn of(revision: &RenderedRelease) -> Option<Self> {
-        let plugins = revision.plugins();
-        if let Some(cluster) = revision.of_kind(rabbitmq_cluster::KIND).next() {
-            return Some(Self::of_operator(&cluster["spec"], plugins));
-        }
-
-        let files = revision.files(".conf");
-        let has_all_listeners = !files.is_empty()
-            && !revision
-                .files("advanced.config")
-                .iter()
-                .any(|it| it.reveal().contains("_listeners"));
-        let listeners =
-            if has_all_listeners { listeners(files.iter().map(Secret::reveal)) } else { None };
-
-        Some(Self {
-            plugins,
-            listeners,
-            service_ports: service_ports(revision, revision.broker()?),
-        })
-    }
-
-    /// The operator writes the listener settings and the Services itself.
-    fn of_operator(spec: &Value, plugins: BTreeSet<String>) -> Self {
-        let mut lines = Vec::new();
-        for (plain, _, tls, tls_port) in LISTENERS {
-            if spec["tls"]["secretName"].is_string() {
-                let name = if tls.contains("listeners") { "default" } else { "port" };
-                lines.push(format!("{tls}.{name} = {tls_port}"));
-            }
-            if spec["tls"]["disableNonTLSListeners"] == true {
-                lines.push(format!("{plain} = none"));
-            }
-        }
-
-        let rabbitmq = &spec["rabbitmq"];
-        let files = lines.iter().map(String::as_str).chain(rabbitmq["additionalConfig"].as_str());
-        Self { plugins, listeners: listeners(files), service_ports: BTreeMap::new() }
-    }
-}
-
-/// Includes the listeners of disabled plugins, which is harmless because they have no clients.
-/// Returns `None` if a port isn't a literal number.
-fn listeners<'a>(files: impl Iterator<Item = &'a str>) -> Option<BTreeSet<(u16, bool)>> {
-    let files: Vec<&str> = files.collect();
-
-    let mut listeners = BTreeSet::new();
-    for (plain, default_port, tls, _) in LISTENERS {
-        for (prefix, default, has_tls) in [(plain, Some(default_port), false), (tls, None, true)] {
-            let ports = conf::listener_ports(&files, prefix, default)?;
-            listeners.extend(ports.into_iter().map(|port| (port, has_tls)));
-        }
-    }
-    Some(listeners)
-}
-
-fn service_ports(revision: &RenderedRelease, broker: &Container) -> BTreeMap<u16, u16> {
+/// The broker's port behind each Service port. The operator creates its own Services.
+fn service_ports(revision: &RenderedRelease) -> BTreeMap<u16, u16> {
     let services = Service::among(revision.of_kind("Service"));
 
     // A headless Service only provides addresses, so its ports make no difference.
     let ports = services.iter().filter(|it| !it.is_headless()).flat_map(|it| &it.spec.ports);
-    let route =
-        |port: &ServicePort| Some((port.port, broker.resolve_port(&port.target()).parse().ok()?));
+    let route = |port: &ServicePort| {
+        Some((port.port, revision.broker()?.resolve_port(&port.target()).parse().ok()?))
+    };
     ports.filter_map(route).collect()
 }

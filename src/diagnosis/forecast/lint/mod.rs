@@ -17,9 +17,7 @@ use manifests::{LintedWorkload, RenderFix};
 pub(crate) use fixes::ChartSetting;
 pub use manifests::Manifests;
 pub(crate) use probe::needs_booted_broker;
-pub(crate) use rules::{
-    INTERNAL_PORTS, MIN_MEMORY, blank_member_risk, publishing, survived, tolerant_probe,
-};
+pub(crate) use rules::{MIN_MEMORY, blank_member_risk, publishing, survived, tolerant_probe};
 pub(crate) use startup::{first_forward_reference, forces_boot, forward_reference};
 
 mod credentials;

@@ -15,6 +15,7 @@ use crate::kube::objects::container::{Probe, VolumeMount};
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::{self, Service};
 use crate::live::state::pod::{PEER_CHECK, image_parts};
+use crate::rabbitmq::protocols::CLUSTERING_PORTS;
 use crate::rabbitmq::versions;
 use crate::system::conf;
 use crate::system::secret::SecretKind;
@@ -60,13 +61,6 @@ const START_TIME: u64 = 60;
 const MIN_GRACE: u64 = 60;
 /// The lowest workable memory limit, in bytes. RabbitMQ 4 quickly outgrows anything smaller.
 pub(crate) const MIN_MEMORY: u64 = 512 << 20;
-
-/// The epmd and Erlang distribution ports. They give anyone with the Erlang cookie full control of
-/// the broker.
-///
-/// Source: RabbitMQ documentation, Networking, "Ports Used by RabbitMQ", and Clustering Guide, "the
-/// Erlang Cookie".
-pub(crate) const INTERNAL_PORTS: [u64; 2] = [4369, 25672];
 
 /// Names of private keys in the Secrets of all known charts.
 const PRIVATE_KEYS: [&str; 5] = ["ca.key", "tls.key", "server.key", "server_key.pem", "key.pem"];
@@ -236,7 +230,7 @@ fn stale_start(workload: &LintedWorkload<'_>) -> Option<Finding> {
 }
 
 fn exposed_internal_ports(workload: &LintedWorkload<'_>) -> Option<Finding> {
-    let service = workload.external_service(&INTERNAL_PORTS)?;
+    let service = workload.external_service(&CLUSTERING_PORTS.map(u64::from))?;
     let kind = service["spec"]["type"].as_str().unwrap_or_default();
 
     let message = "ports 4369 and 25672 are reachable from outside the cluster, so anyone with the \

@@ -34,9 +34,6 @@ const LISTS: [(&str, &str); 5] = [
     ("servicemonitors.monitoring.coreos.com", "ServiceMonitor"),
 ];
 
-/// The ports for epmd and Erlang distribution, which clients don't use.
-const CLUSTERING_PORTS: [u16; 2] = [4369, 25672];
-
 /// Only covers the release's namespace.
 pub(crate) fn find(context: &Context, switch: &Switch<'_>) -> Result<Vec<Omission>> {
     let target = switch.live.target();

@@ -6,10 +6,11 @@ use anyhow::Result;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{CLUSTERING_PORTS, Comparison, Port, named, read_kind};
+use super::{Comparison, Port, named, read_kind};
 use crate::kube::objects::selector::Selector;
 use crate::kube::objects::{self, Metadata, ServicePort};
 use crate::operations::deploy::omission::Omission;
+use crate::rabbitmq::protocols::CLUSTERING_PORTS;
 
 const KIND: &str = "Service";
 

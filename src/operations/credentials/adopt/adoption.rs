@@ -68,6 +68,8 @@ pub(crate) struct DecisionInput<'a> {
     pub(crate) stopped_pod: Option<&'a str>,
     /// Whether the profile exists on disk, so that hints can suggest commands that read it.
     pub(crate) has_profile_file: bool,
+    /// How to replace the password if the probes log in with it.
+    pub(crate) with_downtime: Option<Text>,
 }
 
 /// Picks the cookie and password to adopt. If no broker can check them, the first candidate that
@@ -150,8 +152,12 @@ fn choose_password(
             "the brokers rejected the password from {source}, and mqctl cannot write a new \
              one there"
         );
+        let then = match input.with_downtime.as_ref().filter(|_| checked.booted) {
+            Some(commands) => text!["run: ", commands],
+            None => "run the same command again".into(),
+        };
         return Err(Failure::before_changes(ErrorKind::Mismatch, message)
-            .hint("remove `credentials.password` from the profile, then run the same command again")
+            .hint(text!["remove `credentials.password` from the profile, then ", then])
             .code(ErrorCode::CredMismatch));
     }
     Ok(None)
@@ -321,6 +327,8 @@ impl DecisionInput<'_> {
         let mut replace = Text::from(mqctl!["credentials", "adopt", name, "--new-password"]);
         if !has_booted {
             replace.push(text![", then ", mqctl!["install", name]]);
+        } else if let Some(commands) = &self.with_downtime {
+            replace = commands.clone();
         }
 
         if let CredentialOrigin::Profile(source) = self.local.origin(SecretKind::Password) {

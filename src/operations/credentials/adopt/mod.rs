@@ -12,6 +12,7 @@ use crate::live::Live;
 use crate::live::credentials::broker_check::{Candidate, Holder, check_candidates};
 use crate::live::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::live::state::{ClusterState, PodState};
+use crate::operations::credentials::rotate::probe_login;
 use crate::profile::Release;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::secrets_file;
@@ -63,6 +64,8 @@ impl AdoptionRequest<'_> {
             new_password: self.new_password,
             stopped_pod: stopped_pod_with_cookie(state),
             has_profile_file: self.written,
+            with_downtime: probe_login::is_possible(state)
+                .then(|| probe_login::with_downtime(state)),
         };
         let (adoption, mut secrets) = decide(&input, checked)?;
         require_writable(&secrets, &local)?;

@@ -38,10 +38,10 @@ fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Pl
 
     // Treat the old secret as the new one, so that the usual rotation steps restore it.
     let mut cluster = state.secret.take().unwrap_or_default();
-    require_old_secret_in_source(&local, &cluster, kind)?;
+    let is_restored = require_old_secret_in_source(&local, &cluster, kind);
     cluster.use_current_as_next(kind);
     let has_broker = state.ready().next().is_some();
-    let source = rotation::prepare(&mut local, cluster, kind, has_broker)?;
+    let source = rotation::prepare(&mut local, cluster, kind, has_broker);
 
     let has_source = matches!(local.origin(kind), CredentialOrigin::Profile(_));
     let input = RotationInput {
@@ -57,6 +57,9 @@ fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Pl
 
     let mut plan = plan(&input)?;
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
+
+    // Only ask for that once nothing else is in the way.
+    is_restored?;
     Ok((plan, local.secrets))
 }
 

@@ -6,6 +6,7 @@ use anyhow::Result;
 
 use super::dependent_steps::Dependents;
 use super::planner::RotationInput;
+use super::preconditions::Obstacle;
 use super::rotation::NewSecretSource;
 use crate::context::Context;
 use crate::engine::{Deploy, Plan};
@@ -19,7 +20,7 @@ use crate::operations::credentials::{applications, copies};
 use crate::profile::{Profile, Release};
 use crate::system::secret::references::reference;
 use crate::system::secret::{KEYS, SecretKind, SecretStore};
-use crate::text::{Text, mqctl, text};
+use crate::text::{mqctl, text};
 use crate::{chart, helm};
 
 /// Adds the steps and warnings for other Secrets and for the chart values.
@@ -35,27 +36,36 @@ pub(crate) fn add(
     let RotationInput { release, state, kind, source, .. } = *input;
     secrets.values.add_missing(&state.secret_values);
 
-    // Without a running broker, the next installation renders the new password.
-    let is_in_values =
-        source != NewSecretSource::NotYetApplied && refers_to(&release.profile, secrets, kind);
-    if is_in_values && kind == SecretKind::ErlangCookie {
-        // The pods would restart before Helm could render the new cookie.
-        let message = format!(
-            "the profile's values contain the {kind}, so restarting the brokers during the \
-             rotation could restore the old one"
-        );
-        let hint = format!(
-            "remove `{}` from the values and upgrade, then run the same command again",
-            reference(kind.key())
-        );
-        return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
+    if let Some(obstacle) = cookie_in_values(input, secrets) {
+        return Err(obstacle.refusal(input).into());
     }
     if kind != SecretKind::Password {
         return Ok(());
     }
 
+    // Without a running broker, the next installation renders the new password.
+    let is_in_values =
+        source != NewSecretSource::NotYetApplied && refers_to(&release.profile, secrets, kind);
     let upgrade = if is_in_values { Some(checked_upgrade(context, input, secrets)?) } else { None };
     add_copies(context, release, state, upgrade, plan, secrets)
+}
+
+/// The pods would restart before Helm could render the new cookie.
+pub(super) fn cookie_in_values(
+    input: &RotationInput<'_>,
+    secrets: &SecretStore,
+) -> Option<Obstacle> {
+    let kind = input.kind;
+    if kind != SecretKind::ErlangCookie || !refers_to(&input.release.profile, secrets, kind) {
+        return None;
+    }
+
+    let message = format!(
+        "the profile's values contain the {kind}, so restarting the brokers during the rotation \
+         could restore the old one"
+    );
+    let step = format!("remove `{}` from the values, and apply them", reference(kind.key()));
+    Some(Obstacle::until_upgrade(input, &message, &step))
 }
 
 /// Like [`add`], for a lost password. mqctl can't render the current release without that password,
@@ -141,14 +151,13 @@ fn checked_upgrade(
     if changes.objects.iter().any(|object| !is_resumed || !may_be_the_password(object)) {
         let message = "the profile's values contain the password, and the Helm upgrade that updates it \
              would apply other changes too";
-        let hint = if is_resumed {
-            Text::from(
-                "revert the profile changes made since the rotation began, then run the same \
-                 command again",
-            )
-        } else {
-            mqctl!["upgrade", profile.name].comment("then run the same command again")
-        };
+        if !is_resumed {
+            return Err(Obstacle::until_upgrade(input, message, "apply those")
+                .refusal(input)
+                .into());
+        }
+        let hint = "revert the profile changes made since the rotation began, then run the same \
+                    command again";
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
 

@@ -88,7 +88,7 @@ pub(super) fn before_boot(input: &RotationInput<'_>) -> Vec<Step> {
 
 /// The steps that set a new password on running brokers.
 pub(crate) fn new_password(input: &RotationInput<'_>) -> Result<Vec<Step>, Failure> {
-    probe_login::require_none(input.state, input.source)?;
+    probe_login::require_none(input.state)?;
 
     let Release { profile, target, .. } = input.release;
     let (change, step) = change_password(target, input.state, &profile.credentials.username);

@@ -1,8 +1,5 @@
 //! Chooses the new secret for a rotation, and prepares the secrets that the plan needs.
 
-use anyhow::Result;
-
-use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::{CredentialOrigin, ResolvedCredentials};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 
@@ -13,6 +10,8 @@ pub enum NewSecretSource {
     /// The profile's source or the secrets file differs from the cluster, so its secret is the new
     /// one.
     Profile,
+    /// The profile's source has to provide it, but still contains the current one.
+    Unchanged,
     /// An unfinished rotation left the new secret in mqctl's Secret.
     Resumed,
     /// An unfinished rotation left a new password in mqctl's Secret, but no broker is running to
@@ -22,22 +21,19 @@ pub enum NewSecretSource {
 
 /// Fills the store with both secrets from the cluster, and with the new secret unless it has to be
 /// generated.
-///
-/// # Errors
-/// The profile's source has no new secret.
 pub(crate) fn prepare(
     local: &mut ResolvedCredentials,
     mut cluster: SecretStore,
     kind: SecretKind,
     has_running_broker: bool,
-) -> Result<NewSecretSource> {
-    let mut source = find_source(local, &cluster, kind)?;
+) -> NewSecretSource {
+    let mut source = find_source(local, &cluster, kind);
     if source == NewSecretSource::Resumed && kind == SecretKind::Password && !has_running_broker {
         source = NewSecretSource::NotYetApplied;
     }
 
     let new = match source {
-        NewSecretSource::Generated => None,
+        NewSecretSource::Generated | NewSecretSource::Unchanged => None,
         NewSecretSource::Profile => local.secrets.remove(kind),
         NewSecretSource::Resumed | NewSecretSource::NotYetApplied => cluster.remove(kind.next()),
     };
@@ -54,7 +50,7 @@ pub(crate) fn prepare(
         // Nothing needs to log in with the old password anymore, so replace it immediately.
         drop(local.secrets.remove(kind));
     }
-    Ok(source)
+    source
 }
 
 /// For a deleted release. After a rotation, the Secret marks its password as pending until the next
@@ -76,21 +72,18 @@ fn find_source(
     local: &ResolvedCredentials,
     cluster: &SecretStore,
     kind: SecretKind,
-) -> Result<NewSecretSource> {
+) -> NewSecretSource {
     if cluster.get(kind.next()).is_some() {
-        return Ok(NewSecretSource::Resumed);
+        return NewSecretSource::Resumed;
     }
     if let (Some(ours), Some(theirs)) = (local.secrets.get(kind), cluster.get(kind))
         && ours.fingerprint() != theirs.fingerprint()
     {
-        return Ok(NewSecretSource::Profile);
+        return NewSecretSource::Profile;
     }
 
-    let CredentialOrigin::Profile(source) = local.origin(kind) else {
-        return Ok(NewSecretSource::Generated);
-    };
-    let message = format!("the {kind} comes from {source}, which still contains the current one");
-    Err(Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint("change it there, then run the same command again")
-        .into())
+    match local.origin(kind) {
+        CredentialOrigin::Profile(_) => NewSecretSource::Unchanged,
+        _ => NewSecretSource::Generated,
+    }
 }

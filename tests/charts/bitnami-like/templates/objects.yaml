@@ -109,7 +109,26 @@ spec:
     - {name: dist, port: 25672, targetPort: dist}
     {{- end }}
     - {name: http-stats, port: 15672, targetPort: stats{{ with $new | ternary .nodePorts.manager .managerNodePort }}, nodePort: {{ . }}{{ end }}}
+    {{- range .extraPorts }}
+    - {{ toJson . }}
+    {{- end }}
   {{- end }}
+{{- if .Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "rabbitmq.fullname" . }}
+  labels: {{- include "rabbitmq.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "rabbitmq.selector" . | nindent 6 }}
+  ingress:
+    - ports: [{port: 4369}, {port: 5671}, {port: 5672}, {port: 9419}, {port: 15672}, {port: 25672}]
+    {{- range .Values.networkPolicy.extraIngress }}
+    - {{ toJson . }}
+    {{- end }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -1,13 +1,13 @@
 //! The rule for network policies that keep clients from the brokers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::routes::{self, Route, cutting_off, has_remote_clients};
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{ClientEffect, Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::kube::objects::Metadata;
-use crate::kube::objects::network_policy::{Direction, NetworkPolicy, Peer, Rule};
+use crate::kube::objects::network_policy::{Direction, NetworkPolicy};
 use crate::kube::target::Target;
 use crate::live::client_path::RunningPod;
 use crate::system::timestamp::Timestamp;
@@ -53,7 +53,9 @@ fn is_unenforced(snapshot: &Snapshot, routes: &[Route<'_>]) -> bool {
     let is_locked_out = |pod: &&RunningPod| {
         routes.iter().all(|route| {
             let mut directions = [Direction::Ingress, Direction::Egress].into_iter();
-            directions.any(|direction| !forbidding(snapshot, route, pod, direction).is_empty())
+            directions.any(|direction| {
+                route.access.forbidding(route.target, &pod.metadata, direction).is_some()
+            })
         })
     };
     routes::clients(snapshot).filter(is_locked_out).any(|pod| has_passed_policies(snapshot, pod))
@@ -68,66 +70,28 @@ fn has_passed_policies(snapshot: &Snapshot, pod: &RunningPod) -> bool {
     routes::is_logged_since(snapshot, pod, newest)
 }
 
-/// The policies that restrict this connection, unless one of them allows it.
-fn forbidding<'a>(
-    snapshot: &'a Snapshot,
-    route: &Route<'_>,
-    client: &RunningPod,
-    direction: Direction,
-) -> Vec<&'a NetworkPolicy> {
-    let broker = &route.broker.pod.object.metadata;
-    let (own, other) = match direction {
-        Direction::Ingress => (broker, &client.metadata),
-        Direction::Egress => (&client.metadata, broker),
-    };
-
-    let (policies, rules) = restrictions(snapshot, route, own, direction);
-    let namespace = snapshot.client_path.namespace_of(other);
-    let allows = |rule: &&Rule| {
-        rule.peers.is_empty()
-            || rule.peers.iter().any(|it| it.may_match(&own.namespace, other, namespace))
-    };
-    if rules.iter().any(allows) { Vec::new() } else { policies }
-}
-
-/// The policies that apply to a pod, and those of their rules that cover the route's port.
-fn restrictions<'a>(
-    snapshot: &'a Snapshot,
-    route: &Route<'_>,
-    pod: &Metadata,
-    direction: Direction,
-) -> (Vec<&'a NetworkPolicy>, Vec<&'a Rule>) {
-    let (mut policies, mut rules) = (Vec::new(), Vec::new());
-    for policy in &snapshot.client_path.policies {
-        if let Some(all) = policy.rules_for(pod, direction) {
-            policies.push(policy);
-            rules.extend(all.iter().filter(|it| it.covers(&route.broker.container, route.target)));
-        }
-    }
-    (policies, rules)
-}
-
 fn against_users(
     snapshot: &Snapshot,
     route: &Route<'_>,
     users: &[&RunningPod],
     direction: Direction,
 ) -> Option<Finding> {
+    let Route { access, target: port, .. } = *route;
     let mut blocked = users.to_vec();
-    blocked.retain(|pod| !forbidding(snapshot, route, pod, direction).is_empty());
+    blocked.retain(|pod| access.forbidding(port, &pod.metadata, direction).is_some());
     // A pod that's connected may have another listener's address in a variable that it never uses.
     blocked
         .retain(|pod| !routes::is_connected(snapshot, pod) && !has_passed_policies(snapshot, pod));
 
     let first = blocked.first()?;
-    let policy = *forbidding(snapshot, route, first, direction).first()?;
-    let (name, port) = (&policy.metadata.name, route.target);
+    let policy = access.forbidding(port, &first.metadata, direction)?;
+    let name = &policy.metadata.name;
     let application = one_line(&first.workload.to_string());
 
     let finding = if direction == Direction::Ingress {
         let title =
             format!("NetworkPolicy {name} doesn't let {application} connect to port {port}");
-        Finding::warning(ErrorCode::NoConnection, title).evidence(admitted(snapshot, route))
+        Finding::warning(ErrorCode::NoConnection, title).evidence(access.describe_admitted(port))
     } else {
         let title = format!(
             "NetworkPolicy {name} doesn't let {application} connect out to the brokers' port {port}"
@@ -145,19 +109,19 @@ fn without_known_users(
     route: &Route<'_>,
     routes: &[Route<'_>],
 ) -> Option<Finding> {
-    let broker = &route.broker.pod.object.metadata;
-    let (policies, rules) = restrictions(snapshot, route, broker, Direction::Ingress);
-    let policy = policies.first()?;
-    let (name, port) = (&policy.metadata.name, route.target);
+    let Route { access, target: port, .. } = *route;
+    let policy = access.restricting(port)?;
+    let name = &policy.metadata.name;
 
-    let is_open = rules.iter().any(|rule| rule.peers.is_empty());
+    let is_closed =
+        |it: &Route<'_>| it.access.admitted(it.target).is_some_and(|all| all.is_empty());
     let is_idle = route.is_amqp() && !has_remote_clients(snapshot);
-    let title = if rules.is_empty() {
+    let title = if is_closed(route) {
         format!(
             "NetworkPolicy {name} lets nobody connect to port {port} ({})",
             one_line(route.protocol)
         )
-    } else if is_idle && !is_open && !snapshot.profile.restricts_clients() {
+    } else if is_idle && !snapshot.profile.restricts_clients() {
         format!("no client is connected, and NetworkPolicy {name} restricts port {port}")
     } else {
         return None;
@@ -165,45 +129,15 @@ fn without_known_users(
 
     let mut finding = Finding::info(ErrorCode::NoConnection, title)
         .subjects([name])
-        .evidence_lines((!rules.is_empty()).then(|| admitted(snapshot, route)))
+        .evidence_lines((!is_closed(route)).then(|| access.describe_admitted(port)))
         .fix(allow(snapshot, policy, "your clients", port))
         .caution(CAUTION);
 
     // A policy may close the plain port to make clients use TLS.
-    let is_closed =
-        |it: &Route<'_>| restrictions(snapshot, it, broker, Direction::Ingress).1.is_empty();
     if is_idle && routes.iter().filter(|it| it.is_amqp()).all(is_closed) {
         finding.mark_failing(ClientEffect::Unreachable, []);
     }
     Some(finding)
-}
-
-/// A line of evidence about who may connect.
-fn admitted(snapshot: &Snapshot, route: &Route<'_>) -> String {
-    let broker = &route.broker.pod.object.metadata;
-    let (_, rules) = restrictions(snapshot, route, broker, Direction::Ingress);
-    let peers: BTreeSet<String> = rules.iter().flat_map(|rule| &rule.peers).map(describe).collect();
-
-    if peers.is_empty() {
-        return "no rule covers that port".to_owned();
-    }
-    one_line(&format!("it only lets in {}", Vec::from_iter(peers).join("; ")))
-}
-
-fn describe(peer: &Peer) -> String {
-    if let Some(block) = &peer.ip_block {
-        return block["cidr"].as_str().unwrap_or("an address range").to_owned();
-    }
-
-    let pods = match peer.pod_selector.as_ref().map(ToString::to_string) {
-        Some(labels) if !labels.is_empty() => format!("pods with {labels}"),
-        _ => "all pods".to_owned(),
-    };
-    match peer.namespace_selector.as_ref().map(ToString::to_string) {
-        None => format!("{pods} in its namespace"),
-        Some(labels) if labels.is_empty() => pods,
-        Some(labels) => format!("{pods} in namespaces with {labels}"),
-    }
 }
 
 fn allow(snapshot: &Snapshot, policy: &NetworkPolicy, whom: &str, port: u16) -> Fix {

@@ -3,9 +3,10 @@
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::{ClientEffect, Finding};
 use crate::kube::objects::{self, Service, ServicePort};
-use crate::live::client_path::RunningPod;
+use crate::live::client_path::{Access, RunningPod};
 use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::setup::Listeners;
+use crate::rabbitmq::traffic::ClientId;
 use crate::system::timestamp::Timestamp;
 use crate::text::printable::one_line;
 
@@ -13,7 +14,7 @@ use crate::text::printable::one_line;
 pub(crate) struct Route<'a> {
     pub(crate) service: &'a Service,
     pub(crate) port: &'a ServicePort,
-    pub(crate) broker: &'a BrokerSnapshot,
+    pub(crate) access: Access<'a>,
     pub(crate) listeners: &'a Listeners,
     /// The listener's port.
     pub(crate) target: u16,
@@ -49,12 +50,13 @@ pub(crate) fn all<'a>(snapshot: &'a Snapshot, services: &'a [Service]) -> Vec<Ro
         let (broker, status) =
             snapshot.in_service().find(|(it, _)| service.selects(&it.pod.object.metadata))?;
         let listeners = status.listeners.as_ref()?;
-        let target = broker.container.resolve_port(&port.target()).parse().ok()?;
+        let access = access(snapshot, broker);
+        let target = access.target_of(port)?;
         let protocol = listeners.open.iter().find(|it| it.port == target)?.protocol.as_deref()?;
         (protocol != "clustering").then_some(Route {
             service,
             port,
-            broker,
+            access,
             listeners,
             target,
             protocol,
@@ -66,6 +68,11 @@ pub(crate) fn all<'a>(snapshot: &'a Snapshot, services: &'a [Service]) -> Vec<Ro
         routes.extend(service.spec.ports.iter().filter_map(|port| follow(service, port)));
     }
     routes
+}
+
+pub(crate) fn access<'a>(snapshot: &'a Snapshot, broker: &'a BrokerSnapshot) -> Access<'a> {
+    let pod = &broker.pod.object.metadata;
+    Access { path: &snapshot.client_path, pod, container: &broker.container }
 }
 
 impl Route<'_> {
@@ -119,8 +126,7 @@ pub(crate) fn is_logged_since(
 
 /// Whether anything but a plugin or a probe is connected.
 pub(crate) fn has_remote_clients(snapshot: &Snapshot) -> bool {
-    let mut clients = snapshot.applications.traffic.clients.keys();
-    clients.any(|id| !matches!(id.address.as_str(), "" | "127.0.0.1" | "::1"))
+    snapshot.applications.traffic.clients.keys().any(ClientId::is_remote)
 }
 
 /// Names the pods that can't get past the obstacle in `finding`.

@@ -10,16 +10,18 @@ use super::routes::{self, cutting_off, has_connected, has_remote_clients};
 use crate::diagnosis::doctor::fixes::{self, Change};
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{ClientEffect, Finding, Fix};
+use crate::diagnosis::forecast::ports;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::selector::Selector;
 use crate::kube::objects::{Service, ServicePort};
 use crate::live::client_path::RunningPod;
+use crate::live::ownership;
+use crate::rabbitmq::protocols::CORE;
 use crate::text::plurals::named;
 use crate::text::printable::one_line;
 
 /// How many seconds a cloud may take to set up a load balancer.
 const LOAD_BALANCER_SETUP: i64 = 300;
-const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 
 /// Symptom: the pods are ready, but some or all connections to a Service fail.
 /// Cause: it also selects other pods, lacks a port or an address, or only routes within a node.
@@ -35,6 +37,34 @@ pub(crate) fn obstacles(snapshot: &Snapshot) -> Vec<Finding> {
         findings.extend(found.map(|finding| finding.about(&service.metadata.name)));
     }
     findings
+}
+
+/// Symptom: a plugin is running, but its clients can't connect.
+/// Cause: most charts don't add a plugin's port to their Service.
+pub(crate) fn unserved_plugins(snapshot: &Snapshot) -> Option<Finding> {
+    let (broker, status) = snapshot.in_service().next().filter(|_| !snapshot.is_changing())?;
+    let listeners = status.listeners.as_ref()?.for_clients();
+    let loopback_ports = &status.serving.as_ref()?.loopback_ports;
+
+    // Other rules cover AMQP, and the ports that a pod is known to use.
+    let references = || routes::clients(snapshot).flat_map(|pod| &pod.references);
+    let mut unreachable = routes::access(snapshot, broker).unreachable(&listeners, &[]);
+    unreachable.retain(|it| {
+        let is_for_clients =
+            !it.is_incidental && it.protocol.plugin != CORE && !loopback_ports.contains(&it.port);
+        it.lacks_service && is_for_clients && references().all(|used| used.port != it.port)
+    });
+
+    let mut lines = unreachable.iter().map(|it| {
+        format!("clients can't reach port {} ({}): {}", it.port, it.protocol.name, ports::cause(it))
+    });
+    let remedy = format!("if they need to, {}", ports::remedy(&snapshot.profile, &unreachable));
+    let finding = Finding::info(ErrorCode::PortMismatch, lines.next()?).evidence_lines(lines);
+    let fix = match snapshot.profile.discovered {
+        Some(_) => Fix::manual(remedy),
+        None => fixes::by_hand(snapshot, &remedy, None),
+    };
+    Some(finding.fix(fix))
 }
 
 /// Symptom: connections to a second Service are refused.
@@ -54,7 +84,7 @@ pub(crate) fn without_pods(snapshot: &Snapshot) -> Vec<Finding> {
             pod.label(key) == Some(value) || *value == snapshot.names.stateful_set
         }) && service
             .metadata
-            .annotation(HELM_RELEASE)
+            .annotation(ownership::RELEASE)
             .is_none_or(|it| it == snapshot.target.release);
         let mut pods = snapshot.client_path.pods.iter().map(|it| &it.metadata).chain([pod]);
         let has_pods = pods.any(|it| it.namespace == pod.namespace && service.selects(it));

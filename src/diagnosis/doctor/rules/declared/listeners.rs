@@ -13,13 +13,12 @@ use crate::diagnosis::doctor::fixes;
 use crate::diagnosis::doctor::rules::client_path::routes::{self, cutting_off};
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::forecast::lint::INTERNAL_PORTS;
 use crate::diagnosis::symptoms::probe_failure::ProbeKind;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::container::Probe;
 use crate::kube::objects::{Service, ServicePort};
 use crate::live::state::PodState;
-use crate::rabbitmq::protocols::{MANAGEMENT, Protocol};
+use crate::rabbitmq::protocols::{CLUSTERING_PORTS, MANAGEMENT, Protocol};
 use crate::rabbitmq::setup::{Listener, Listeners};
 use crate::system::pattern::pattern;
 use crate::text::printable::one_line;
@@ -114,17 +113,14 @@ impl<'a> Actual<'a> {
     }
 
     fn compare(&self, expected: &Expected) -> Option<Mismatch> {
-        let own = &self.broker.container;
-        let mut containers = self.broker.pod.object.spec.long_running_containers();
-        if containers.any(|it| it.name != own.name && it.has_port(it.resolve_port(&expected.port)))
-        {
+        if self.broker.pod.object.spec.has_sidecar_on(&expected.port, &self.broker.container.name) {
             return None;
         }
 
         let Some(port) = self.number(&expected.port) else { return Some(Mismatch::UnknownName) };
         let Some(listener) = self.listeners.open.iter().find(|open| open.port == port) else {
             // epmd is a separate process, and Istio redirects probes to a port it doesn't declare.
-            let is_elsewhere = INTERNAL_PORTS.contains(&port.into())
+            let is_elsewhere = CLUSTERING_PORTS.contains(&port)
                 || expected.path.as_ref().is_some_and(|path| path.starts_with("/app-health/"));
             return (!is_elsewhere).then_some(Mismatch::Closed);
         };
@@ -134,7 +130,7 @@ impl<'a> Actual<'a> {
 
         let protocol = Protocol::of(listener)?;
         if expected.plugin.is_some_and(|plugin| plugin != protocol.plugin)
-            || (expected.path.is_some() && !protocol.name.starts_with("http"))
+            || (expected.path.is_some() && !protocol.is_http())
         {
             return Some(Mismatch::Protocol(protocol));
         }
@@ -163,7 +159,7 @@ impl<'a> Actual<'a> {
         let mut containers = self.broker.pod.object.spec.long_running_containers();
         let declared = port.app_protocol.as_deref().or(port.name.split('-').next());
         let is_mistaken = matches!(declared, Some("http" | "http2" | "grpc"))
-            && !intended.name.starts_with("http")
+            && !intended.is_http()
             && containers.any(|container| container.name == "istio-proxy");
         is_mistaken.then_some(Mismatch::MeshExpectsHttp)
     }
@@ -319,7 +315,7 @@ fn service_port(
     }
 
     // Charts publish some ports whether or not the feature behind them is turned on.
-    let is_chart_default = INTERNAL_PORTS.contains(&port.port.into())
+    let is_chart_default = CLUSTERING_PORTS.contains(&port.port)
         || (intended.is_some_and(Protocol::uses_tls) && !pod.listeners.has_certificate)
         || (matches!(snapshot.profile.chart, ChartRef::Builtin)
             && *name != snapshot.names.external_service);

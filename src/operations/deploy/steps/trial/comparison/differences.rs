@@ -45,13 +45,23 @@ pub(super) fn require_plugins(
     is_enabled: impl Fn(&str) -> bool,
     profile: &Path,
 ) -> Result<(), Failure> {
-    let mut needed = old.plugins.iter().filter(|(_, usage)| **usage == PluginUse::Objects);
-    let Some((plugin, _)) = needed.find(|(plugin, _)| !is_enabled(plugin)) else { return Ok(()) };
+    // Each attempt takes a trial broker, so name all of them at once.
+    let needed = old.plugins.iter().filter(|(_, usage)| **usage == PluginUse::Objects);
+    let missing = needed.map(|(plugin, _)| plugin.as_str()).filter(|plugin| !is_enabled(plugin));
+    let (noun, names, them) = match &Vec::from_iter(missing)[..] {
+        [] => return Ok(()),
+        [one] => ("plugin", (*one).to_owned(), "it"),
+        several => ("plugins", several.join("`, `"), "them"),
+    };
 
     let problem = format!(
-        "the new brokers would lack plugin `{plugin}`, which existing exchanges or parameters need"
+        "the new brokers would lack {noun} `{names}`, which existing exchanges or parameters need"
     );
-    refuse(profile, &problem, "add it to `plugins` and choose an image that has it")
+    refuse(
+        profile,
+        &problem,
+        &format!("add {them} to `plugins` and choose an image that has {them}"),
+    )
 }
 
 fn refuse(profile: &Path, problem: &str, remedy: &str) -> Result<(), Failure> {

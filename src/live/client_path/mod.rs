@@ -18,6 +18,12 @@ use crate::kube::target::Target;
 use crate::system::parallel;
 use crate::system::pattern::pattern;
 
+pub(crate) use access::{Access, Unreachable};
+pub(crate) use rendered::RenderedPath;
+
+mod access;
+mod rendered;
+
 /// A hostname with its scheme and port, as in `amqps://app@mq.shop:5671` or `('mq', 5672)`.
 static ENDPOINT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(concat!(
@@ -113,7 +119,28 @@ impl ClientPath {
         (path, addresses)
     }
 
-    pub(crate) fn namespace_of(&self, pod: &Metadata) -> Option<&Metadata> {
+    /// Reads only the Services and policies in the release's namespace. A forbidden read counts as
+    /// failed.
+    pub(crate) fn fetch_nearby(context: &Context, target: &Target) -> Self {
+        let (services, policies) = parallel::both(
+            || context.tools.read_large(&kubectl::list_all(target, "services")),
+            || context.tools.read_large(&kubectl::list_all(target, "networkpolicies")),
+        );
+
+        let gaps =
+            [("services", services.as_ref().err()), ("networkpolicies", policies.as_ref().err())];
+        Self {
+            failed: gaps
+                .iter()
+                .filter_map(|&(it, gap)| Some(FailedRead::of_list(it, gap?)))
+                .collect(),
+            services: services.unwrap_or_default(),
+            policies: policies.unwrap_or_default(),
+            ..Self::default()
+        }
+    }
+
+    fn namespace_of(&self, pod: &Metadata) -> Option<&Metadata> {
         self.namespaces.iter().find(|namespace| namespace.name == pod.namespace)
     }
 }
