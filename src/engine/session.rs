@@ -7,7 +7,6 @@ use std::cell::LazyCell;
 
 use anyhow::Result;
 
-use super::admission::Replacement;
 use super::baselines::Baselines;
 use super::comparison::DataBaseline;
 use super::consent::{Consent, require_consent};
@@ -191,12 +190,8 @@ impl Context {
             plan.request_timeout(timeout);
         }
 
-        let replacement = Replacement::find(self, &plan)?;
-        let revisions = gate::check_all(self, &mut plan, secrets, replacement.is_some())?;
+        gate::check_all(self, &mut plan, secrets)?;
         guard::check_all(self, &mut plan)?;
-        if let Some(replacement) = replacement {
-            replacement.check(self, &mut plan, &revisions)?;
-        }
         dead_letters::add_warning(self, &mut plan)?;
         chart_review::add_to(self, &mut plan)?;
         Ok(plan)

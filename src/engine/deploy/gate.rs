@@ -12,6 +12,7 @@ use super::{Deploy, ValuesSource, history, rendering};
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::lint;
+use crate::engine::admission::Replacement;
 use crate::engine::{Action, Danger, Loss, Plan, Step, chart_review};
 use crate::error::code::ErrorCode;
 use crate::helm::hooks::Operation;
@@ -28,12 +29,18 @@ use crate::live::rendered::RenderedRelease;
 use crate::live::stored_revision::Approval;
 use crate::system::secret::SecretStore;
 
-/// Adds what the user has to know to each step that deploys. Returns the revision that each
-/// deploy creates, if it was rendered.
+/// Adds what the user has to know to each step that deploys or replaces a broker's pod.
 ///
 /// # Errors
-/// One of the deploys must not run.
-pub(crate) fn check_all(
+/// One of those steps must not run.
+pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStore) -> Result<()> {
+    let replacement = Replacement::find(context, plan)?;
+    let revisions = check_deploys(context, plan, secrets, replacement.is_some())?;
+    replacement.map_or(Ok(()), |replacement| replacement.check(context, plan, &revisions))
+}
+
+/// Returns the revision that each deploy creates, if it was rendered.
+fn check_deploys(
     context: &Context,
     plan: &mut Plan,
     secrets: &SecretStore,

@@ -5,9 +5,7 @@ use std::path::Path;
 use anyhow::{Error, Result};
 use serde_json::Value;
 
-use super::network_policies;
 use super::next_revision::NextRevision;
-use super::planner;
 use super::request::ChangeRequest;
 use super::steps::{recreate_statefulset, replaced_secrets};
 use crate::context::Context;
