@@ -136,5 +136,7 @@ fn a_helper_pod_copies_no_tracking_labels() {
     let manifest = &helpers.unwrap_or_else(|| panic!("{run}")).stdin;
 
     assert!(manifest.contains(r#""team":"shop""#), "{manifest}");
-    assert!(!manifest.contains("/instance") && !manifest.contains("fluxcd"), "{manifest}");
+    for tracking in [r#"/instance":"prodmq""#, "argocd", "fluxcd"] {
+        assert!(!manifest.contains(tracking), "{manifest}");
+    }
 }

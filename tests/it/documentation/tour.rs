@@ -39,7 +39,6 @@ pub fn world() -> World {
     let log = "2026-01-01T00:00:00.000000000Z 2026-01-01 00:00:00+00:00 [info] <0.1.0> Server startup complete; 5 plugins started.\n";
     world.write("cluster/said.prodmq-0.1", log);
     world.write("cluster/manifest", &manifest("1Gi", 858_993_459));
-    world.object("next", &json!({"manifest": manifest("2Gi", 1_717_986_918)}));
     world
 }
 
@@ -49,6 +48,7 @@ fn tour_prints_the_documented_output() {
     for stop in stops() {
         if stop.command.starts_with("mqctl upgrade") {
             add_default_memory(&world);
+            world.object("next", &json!({"manifest": manifest("2Gi", 1_717_986_918)}));
         }
         run_example(&world, &stop);
     }

@@ -3,7 +3,7 @@
 use crate::fixtures::migrations::ready_to_migrate;
 use crate::fixtures::outages::{majority_lost, one_volume_lost};
 use crate::fixtures::queues::with_queues;
-use crate::harness::world::{PROFILE, World};
+use crate::harness::world::World;
 
 /// Returns the plan's calls as one string, without quotes.
 fn planned_calls(world: &World, args: &[&str]) -> String {
@@ -60,15 +60,9 @@ fn json_shows_the_code_that_runs_in_a_broker_without_its_secrets() {
 
 #[test]
 fn hints_in_a_plan_name_the_context_once() {
-    let world = World::installed();
-    world.profile(
-        "prodmq",
-        &format!("{PROFILE}values: {{networkPolicy: {{clients: [{{podSelector: {{}}}}]}}}}\n"),
-    );
     for output in ["text", "json"] {
-        let run = world
-            .run(&["expose", "prodmq", "--dry-run", "--context", "test", "-o", output])
-            .assert_exit(0);
-        assert!(run.stdout.contains("`mqctl --context test upgrade`"), "{run}");
+        let stop = ["stop", "prodmq", "--yes", "--context", "test", "-o", output];
+        let run = World::installed().run(&stop).assert_exit(0);
+        assert!(run.stdout.contains("mqctl --context test start prodmq"), "{run}");
     }
 }

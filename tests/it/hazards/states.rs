@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use stand_in::Call;
 
 use super::calls;
-use super::commands::SIDE_BY_SIDE;
+use super::commands::{SIDE_BY_SIDE, SWITCH};
 use crate::fixtures::admission::{OVER_LIMIT, deny_pods};
 use crate::fixtures::backups::restore_interrupted_at;
 use crate::fixtures::charts::with_operator_names;
@@ -161,7 +161,10 @@ pub(super) fn helm_run_by_hand() -> Hazard {
         world.record("ownRevision", &json!(7));
         world.object("values.8", &json!({"service": {"type": "NodePort"}}));
     };
-    Hazard { cause, is_harmful: calls::deploys, exempt: &[SIDE_BY_SIDE], ..Hazard::default() }
+
+    // These start from the deployed values, so they keep the hotfix.
+    let exempt = &[SWITCH, SIDE_BY_SIDE];
+    Hazard { cause, is_harmful: calls::deploys, exempt, ..Hazard::default() }
 }
 
 /// Makes the release's manifest that of revision 7, and adds revision 8. Returns the manifest.
