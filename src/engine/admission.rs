@@ -101,7 +101,7 @@ impl Replacement {
         }
 
         if !self.may_be_repair {
-            plan.steps[self.step].needs_release_name = Some("this change has no way back");
+            plan.steps[self.step].needs_release_name = Some("this change can't be rolled back");
         }
     }
 }
@@ -134,6 +134,6 @@ fn denial(plan: &Plan, reason: &str, deploys: bool) -> Failure {
         "then run the same command again".into()
     };
     refusal(ErrorCode::Admission, &message)
-        .hint(format!("{advice}, or ask an administrator for an exception or a larger quota"))
+        .hint(format!("{advice}, or ask an administrator to allow these pods"))
         .hint(next)
 }

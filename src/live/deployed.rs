@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-use crate::helm::manifest_diff::item_name;
+use crate::helm::manifest_diff::{ManifestDiff, item_name};
 use crate::helm::{self, HelmRelease, Revision};
 use crate::kube::read::Read;
 use crate::kube::target::Target;
@@ -25,7 +25,7 @@ const SEPARATOR: &str = "\n---";
 pub(crate) struct Deployed {
     /// Empty if there is no release.
     pub(crate) manifest: String,
-    /// The newest revision that succeeded.
+    /// The newest revision that took full effect. It may still have failed, if `--wait` timed out.
     pub(crate) revision: Option<u64>,
     /// Whether Helm would start the next upgrade from a different manifest. It only removes the
     /// fields and objects that are in that one.
@@ -82,9 +82,14 @@ impl Deployed {
         let base = base.cloned().unwrap_or_default();
 
         let manifest = merge(tools, target, &base, &manifests)?;
+        let is_in_effect = |it: &String| ManifestDiff::between(it, &manifest).objects.is_empty();
+        let is_fully_applied =
+            latest.is_some_and(HelmRelease::failed) && manifests.last().is_some_and(is_in_effect);
+        let newest = if is_fully_applied { history.last() } else { success };
+
         Ok(Self {
             is_unknown_to_helm: manifest != base,
-            revision: success.map(|it| it.revision),
+            revision: newest.map(|it| it.revision),
             manifest,
         })
     }

@@ -61,7 +61,8 @@ impl StatusReport<'_> {
 
         // For a stopped or deleted release, the page already suggests a command.
         let has_next_command = matches!(phase, Phase::Stopped | Phase::NotInstalled);
-        if self.verdict != Verdict::Healthy && !has_next_command {
+        let has_failed_revision = self.state.release.get().is_some_and(HelmRelease::failed);
+        if (self.verdict != Verdict::Healthy || has_failed_revision) && !has_next_command {
             body.labeled(Style::Label, "Next:", mqctl!["doctor", self.release.profile.name]);
         }
 

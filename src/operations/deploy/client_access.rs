@@ -52,7 +52,7 @@ pub(super) fn check(
         None => old_ports.clone(),
     };
 
-    // Helm hasn't rendered anything if only `expose` changed.
+    // A first install of the default chart isn't rendered in advance.
     let exposes_more = new_ports.iter().any(|port| !old_ports.contains(port));
     let must_render = objects.is_empty() && exposes_more;
     let next = if must_render { render_offline(context, change)? } else { objects.to_vec() };

@@ -300,9 +300,8 @@ fn how_to_connect(change: &ReleaseChange<'_>) -> Vec<Text> {
     // The chart's Service may not exist yet. All known charts use the same value for its type.
     let service_type = profile.values.get("service").and_then(|it| it.get("type")?.as_str());
     let is_exposed_by_chart = matches!(service_type, Some("NodePort" | "LoadBalancer"));
-    let outside: Text = if profile.expose.is_some() {
-        "the address above".into()
-    } else if state.external.is_some() || is_exposed_by_chart {
+    let is_exposed = profile.expose.is_some() || state.external.is_some() || is_exposed_by_chart;
+    let outside: Text = if is_exposed {
         "already exposed; `status` shows the address".into()
     } else {
         mqctl!["expose", name].into()

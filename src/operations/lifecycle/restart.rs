@@ -15,7 +15,7 @@ use crate::operations::brokers::login::log_in;
 use crate::operations::brokers::rollout;
 use crate::operations::brokers::start::{brokers_ready, withdraw_announcement};
 use crate::profile::Release;
-use crate::text::{mqctl, plurals};
+use crate::text::{mqctl, plurals, text};
 
 /// Plans a restart, or the rest of an interrupted one.
 ///
@@ -65,10 +65,19 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     steps.push(rollout::restart(live, step, &pods, resumes)?.done(brokers_ready(live.size())));
     steps.push(log_in(release));
 
+    let mut warnings = Vec::new();
+    if let Some(failed) = live.release.get().filter(|release| release.failed()) {
+        warnings.push(text![format!(
+            "Helm revision {} failed, and the brokers will pick up any settings that it applied",
+            failed.revision
+        )]);
+    }
+
     let action = if resumes { "Finish restarting" } else { "Restart" };
     Ok(Plan {
         summary: format!("{action} {}", plurals::count(live.size(), "broker")),
         next_steps: vec![ready_line(&release.target)],
+        warnings,
         timeout,
         ..Plan::new("restart", release, live, steps)
     })

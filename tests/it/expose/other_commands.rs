@@ -85,7 +85,7 @@ fn install_creates_the_service_of_the_profile() {
     prodmq is ready.
       Inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
       From this machine    mqctl connect prodmq
-      From outside         the address above
+      From outside         already exposed; `status` shows the address
       Password             mqctl credentials show prodmq --reveal
     Next: mqctl status prodmq
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each

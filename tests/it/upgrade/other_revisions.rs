@@ -114,6 +114,21 @@ fn a_failed_revision_counts_only_where_it_was_applied() {
 }
 
 #[test]
+fn a_hotfix_that_only_timed_out_is_still_a_hotfix() {
+    let hotfix = DEPLOYED_MANIFEST.replace("= 60", "= 50");
+    let world = after_helm("failed", &hotfix);
+    let config: Value = serde_yaml::from_str(hotfix.split("---\n").nth(1).unwrap()).unwrap();
+    world.object("configmap.prodmq-config", &config);
+    world.object("values.2", &json!({"configuration": "heartbeat = 50"}));
+
+    let run = world.run(&UPGRADE).assert_exit(64);
+    assert!(run.stderr.contains("Will undo revision 2"), "{run}");
+
+    let restart = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(restart.stdout.contains("Helm revision 2 failed"), "{restart}");
+}
+
+#[test]
 fn volumes_grow_after_helm_has_failed_to_grow_them() {
     let larger = DEPLOYED_MANIFEST.replace("8Gi", "16Gi");
     let world = after_helm("failed", &larger);

@@ -76,7 +76,7 @@ pub(super) fn failed(snapshot: &Snapshot) -> Option<Finding> {
     let fix = if snapshot.profile.discovered.is_some() {
         Fix::inspect(snapshot.target.helm(&["history", &snapshot.target.release]))
     } else {
-        Fix::operation(mqctl!["upgrade", name]).note("plans from what's really running")
+        Fix::operation(mqctl!["upgrade", name]).note("its plan starts from what's really running")
     };
 
     let title = format!("Helm revision {} failed, and may be partly applied", release.revision);
