@@ -47,6 +47,14 @@ pub(super) fn run(run: &mut Execution<'_>, op: &Op, release: &str, is_own: bool)
         Ok(())
     })?;
 
+    // Going back to a hotfix doesn't make it mqctl's.
+    let is_own = match op.effect() {
+        Effect::RollsBack { revision, .. } => {
+            let previous = || latest.as_ref()?.revision.parse::<u64>().ok()?.checked_sub(2);
+            revision.or_else(previous) <= run.journal().own_revision
+        }
+        _ => is_own,
+    };
     match latest.filter(|it| is_own && it.deployed()).and_then(|it| it.revision.parse().ok()) {
         Some(revision) => run.record(release, &|journal| journal.own_revision = Some(revision)),
         None => Ok(()),

@@ -20,6 +20,7 @@ use crate::ui::document::Document;
 use crate::ui::page::Page;
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent outcome")]
 pub(crate) struct ExecutionReport {
     pub(crate) done: Vec<CompletedStep>,
     /// Titles of the steps that were not reached.

@@ -62,7 +62,7 @@ impl Protocol {
         [MANAGEMENT, "rabbitmq_prometheus"].contains(&self.plugin)
     }
 
-    /// Whether this is the same protocol as `plain`, over TLS or WebSockets.
+    /// Whether this is the same protocol as `plain`, over TLS or a WebSocket.
     pub(crate) fn can_replace(self, plain: Self) -> bool {
         self != plain && !plain.uses_tls() && plugins::starts(self.plugin, plain.plugin)
     }

@@ -55,7 +55,7 @@ pub(crate) fn cause(unreachable: &Unreachable<'_>) -> String {
     let policy = unreachable.policies.first().map(|policy| {
         format!("NetworkPolicy `{}` keeps them out", one_line(&policy.metadata.name))
     });
-    Vec::from_iter(service.into_iter().chain(policy)).join(", and ")
+    service.into_iter().chain(policy).collect::<Vec<_>>().join(", and ")
 }
 
 /// A list replaces the one in the profile, so there's a single line for all ports, and it repeats the

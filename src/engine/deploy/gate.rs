@@ -16,8 +16,8 @@ use crate::engine::admission::Replacement;
 use crate::engine::{Action, Danger, Loss, Plan, Step, chart_review};
 use crate::error::code::ErrorCode;
 use crate::helm::hooks::Operation;
-use crate::helm::manifest_diff::object_name;
-use crate::helm::privileges::{self, Privilege};
+use crate::helm::manifest_diff::{RESOURCE_POLICY, object_name};
+use crate::helm::privileges::Privilege;
 use crate::helm::review::Review;
 use crate::kube::op::Effect;
 use crate::kube::{objects, permissions};
@@ -28,6 +28,7 @@ use crate::live::observe::require_helm_permissions;
 use crate::live::rendered::RenderedRelease;
 use crate::live::stored_revision::Approval;
 use crate::system::secret::SecretStore;
+use crate::text::printable::one_line;
 
 /// Adds what the user has to know to each step that deploys or replaces a broker's pod.
 ///
@@ -132,10 +133,12 @@ impl Gate<'_> {
 
         let is_uninstalled = self.uninstalled.contains(&release.target.release);
         let starts_fresh = is_uninstalled || data.is_empty();
-        let current = if is_uninstalled {
-            Deployed::default()
+        let (current, deletable) = if is_uninstalled {
+            Default::default()
         } else {
-            Deployed::recall(&context.tools, &release.target, deploy.latest.as_ref())?
+            let current =
+                Deployed::recall(&context.tools, &release.target, deploy.latest.as_ref())?;
+            (current, history::deletable(&context.tools, deploy)?)
         };
         context.stop_if_interrupted()?;
 
@@ -151,11 +154,12 @@ impl Gate<'_> {
         if starts_fresh && deploy.has_default_chart() && !self.replaces_brokers {
             // Rendering would find nothing, but Helm still acts on any record that it has.
             let mut review = Review::new(Operation::Install, &[], "", &release.target);
-            review.add_deletions(&privileges::in_manifest(manifest, &release.target.namespace));
+            review.add_deletions(&deletable);
             return Ok((Some(review), None));
         }
 
-        let Some(next) = rendering::fetch(context, deploy, is_uninstalled, manifest, self.secrets)?
+        let Some(next) =
+            rendering::fetch(context, deploy, is_uninstalled, manifest, &deletable, self.secrets)?
         else {
             if !starts_fresh {
                 declare_unchecked(step);
@@ -163,6 +167,7 @@ impl Gate<'_> {
             return Ok((None, None));
         };
         let deployed = RenderedRelease::parse(manifest);
+        declare_deleted_claims(step, deploy, &deployed, &next.release);
 
         if deploy.source == ValuesSource::Profile && !self.has_found_hotfix {
             let objects = next.release.objects();
@@ -218,6 +223,24 @@ fn declare_unchecked(step: &mut Step) {
          will find their data";
     step.warnings.push(warning.into());
     step.needs_release_name = Some("mqctl couldn't check this change");
+}
+
+/// The brokers' own claims come from the StatefulSet, so Helm never deletes those.
+fn declare_deleted_claims(
+    step: &mut Step,
+    deploy: &Deploy,
+    old: &RenderedRelease,
+    new: &RenderedRelease,
+) {
+    for claim in old.of_kind("PersistentVolumeClaim") {
+        let name = object_name(claim);
+        let is_kept = deploy.kept.contains(&name)
+            || objects::annotation(claim, RESOURCE_POLICY) == Some("keep");
+        if !is_kept && new.find(&name).is_none() {
+            step.effects.push(format!("Will delete {} and the data on it", one_line(&name)).into());
+            step.needs_release_name = Some("this deletes a volume");
+        }
+    }
 }
 
 fn declare_separation(step: &mut Step, separation: &Separation) {

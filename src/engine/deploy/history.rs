@@ -9,12 +9,13 @@ use super::Deploy;
 use crate::chart::VALUES_DIGEST;
 use crate::engine::{Action, Step};
 use crate::helm::manifest_diff::ManifestDiff;
+use crate::helm::privileges::{self, Privilege};
 use crate::helm::record::ReleaseRecord;
 use crate::helm::{self, record_secrets};
-use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
+use crate::kube::{kubectl, objects};
 use crate::live::deployed::Deployed;
 use crate::system::yaml;
 use crate::text::plurals::named;
@@ -92,6 +93,32 @@ fn settings(values: &Value, objects: &[Value], target: &Target) -> Settings {
         settings.insert("the chart".to_owned(), set.metadata.chart().into());
     }
     settings
+}
+
+/// The privileges in each record that Helm might start from, and so delete objects from. That's the
+/// latest one, or else one whose label says `deployed`, whatever its content says.
+pub(super) fn deletable(tools: &Tools, deploy: &Deploy) -> Result<BTreeSet<Privilege>> {
+    let target = &deploy.release.target;
+    let latest = helm::read_optional_manifest(&tools.recall(&helm::manifest(target))?)?;
+    let mut found = privileges::in_manifest(&latest, &target.namespace);
+
+    let prefix = helm::record_name(target, "").name;
+    for secret in tools.read(&record_secrets::current(target)).permitted()? {
+        let is_latest =
+            ReleaseRecord::read(&secret).is_some_and(|it| it.manifest().trim() == latest.trim());
+        if is_latest || secret["metadata"]["labels"]["status"] != "deployed" {
+            continue;
+        }
+
+        let revision = objects::name(&secret).strip_prefix(&prefix).and_then(|it| it.parse().ok());
+        let Some(revision) = revision else {
+            found.insert(Privilege::unknown("one of Helm's records has an unusual name"));
+            continue;
+        };
+        let manifest = helm::read_manifest(&tools.run(&helm::manifest_of(target, revision))?)?;
+        found.extend(privileges::in_manifest(&manifest, &target.namespace));
+    }
+    Ok(found)
 }
 
 /// The actions that make Helm start from what's really deployed after a failed revision. Otherwise

@@ -39,6 +39,7 @@ pub(super) fn fetch(
     deploy: &Deploy,
     is_uninstalled: bool,
     deployed: &str,
+    deletable: &BTreeSet<Privilege>,
     secrets: &SecretStore,
 ) -> Result<Option<Rendering>> {
     let Release { profile, target, .. } = &deploy.release;
@@ -58,7 +59,7 @@ pub(super) fn fetch(
 
     if review.operation == Operation::Upgrade {
         let deployed = privileges::in_manifest(deployed, &target.namespace);
-        review.add_deletions(&deployed);
+        review.add_deletions(&(&deployed | deletable));
         review.deletions.retain(|privilege| !deploy.kept.contains(&privilege.object));
 
         // A record can't vouch for itself.

@@ -32,6 +32,8 @@ pub(crate) enum Verdict {
 pub(crate) enum Answer {
     Admitted,
     Denied(String),
+    /// A webhook that every pod has to pass is down.
+    Unavailable(String),
     Unknown(String),
 }
 
@@ -68,15 +70,15 @@ fn judge(tools: &Tools, target: &Target, next: Option<&[Value]>) -> Result<Verdi
     let denies_both = for_new == for_old;
     let verdict = match (for_new, for_old) {
         (Answer::Unknown(reason), _) => Verdict::Unchecked(reason),
-        (Answer::Denied(reason), _) if denies_both && may_be_guessed(&reason) => {
-            Verdict::Doubtful(reason)
-        }
-        (Answer::Denied(reason), _) if denies_both && may_be_about_user(tools, target, &reason) => {
-            let signs = ["user", "controller", "directly", "by hand"];
-            let is_about_user = signs.iter().any(|sign| reason.to_lowercase().contains(sign));
-            if is_about_user { Verdict::Unchecked(reason) } else { Verdict::Doubtful(reason) }
-        }
-        (Answer::Denied(reason), _) => return Ok(denied(reason)),
+        (Answer::Denied(reason), _) => match (depends_on_user(tools, target, &reason), denies_both)
+        {
+            (Some(true), true) => Verdict::Unchecked(reason),
+            // This user may create the old pod, so the policy objects to the change itself.
+            (Some(true), false) | (None, true) => Verdict::Doubtful(reason),
+            (_, true) if may_be_guessed(&reason) => Verdict::Doubtful(reason),
+            _ => return Ok(denied(reason)),
+        },
+        (Answer::Unavailable(reason), _) => Verdict::Doubtful(reason),
         (Answer::Admitted, Answer::Denied(reason)) => Verdict::NoWayBack(reason),
         (Answer::Admitted, _) => Verdict::Admitted,
     };
@@ -115,11 +117,21 @@ fn next_set(target: &Target, old: &Value, objects: &[Value]) -> Value {
     new
 }
 
-/// A policy that denies even the running pods is either newer than they are, or lets only their
-/// controller through. Most users can't read it, which leaves only its message.
-fn may_be_about_user(tools: &Tools, target: &Target, reason: &str) -> bool {
-    let is_policy = reason.contains("denied request") || reason.contains("denied the request");
-    is_policy && !names_pod_field(reason) && policy_checks_user(tools, target, reason).is_none()
+/// Whether the pod's controller might get another answer. `None` if there's no way to tell, because
+/// most users can't read a policy, which leaves only its message.
+fn depends_on_user(tools: &Tools, target: &Target, reason: &str) -> Option<bool> {
+    if !reason.contains("denied request") && !reason.contains("denied the request") {
+        return Some(false);
+    }
+    if let Some(rules) = fetch_policy(tools, target, reason) {
+        return Some(rules.contains("userInfo") || rules.contains("authorizer"));
+    }
+
+    let signs = ["username", "controller", "directly", "by hand"];
+    if signs.iter().any(|sign| reason.to_lowercase().contains(sign)) {
+        return Some(true);
+    }
+    names_pod_field(reason).then_some(false)
 }
 
 /// Sends the pod as a server-side dry run. A full quota is no denial here, because the pods that
@@ -143,25 +155,24 @@ pub(crate) fn ask(tools: &Tools, target: &Target, pod: &Value) -> Answer {
     if says(&["(AlreadyExists)", "exceeded quota: "]) {
         return Answer::Admitted;
     }
+    if says(&["failed calling webhook"]) && !says(&["deadline exceeded", "timeout"]) {
+        return Answer::Unavailable(reason);
+    }
     if !says(&[" is forbidden: ", " is invalid: ", "denied the request"]) {
         return Answer::Unknown(kubectl::last_error_line(&reply));
     }
 
     let is_not_ready = says(&["status unknown for quota", "not yet ready to handle request"]);
-    let depends_on_user =
+    let is_about_user =
         says(&["cannot create resource", "security context constraint", "PodSecurityPolicy"]);
-    if is_not_ready || depends_on_user || policy_checks_user(tools, target, &reason) == Some(true) {
-        return Answer::Unknown(reason);
-    }
-    Answer::Denied(reason)
+    if is_not_ready || is_about_user { Answer::Unknown(reason) } else { Answer::Denied(reason) }
 }
 
-/// Whether the policy that the reason names looks at who asks. `None` if mqctl can't read it.
-fn policy_checks_user(tools: &Tools, target: &Target, reason: &str) -> Option<bool> {
+/// The spec of the policy that the reason names, if mqctl can read it.
+fn fetch_policy(tools: &Tools, target: &Target, reason: &str) -> Option<String> {
     let (_, rest) = reason.split_once("ValidatingAdmissionPolicy '")?;
     let (name, _) = rest.split_once('\'')?;
 
     let query = kubectl::get(target, &[format!("validatingadmissionpolicy/{name}")]);
-    let rules = tools.read(&query).visible().pop()?["spec"].to_string();
-    Some(rules.contains("userInfo") || rules.contains("authorizer"))
+    Some(tools.read(&query).visible().pop()?["spec"].to_string())
 }

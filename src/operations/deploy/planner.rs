@@ -94,6 +94,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     }
     let must_boot = !phases.is_empty() || !has_booted(change);
     phases.boot.extend(protection::record(release, state));
+    phases.boot.extend(accept_hotfix(change, runs_helm));
 
     let mut way_back = WayBack::of(change, runs_helm);
     if runs_helm {
@@ -366,6 +367,18 @@ fn change_release(
 
 fn store_secret_values(request: &ChangeRequest<'_>) -> Option<Step> {
     secret_values::write_secret(request.release, request.state, &request.credentials.secrets.values)
+}
+
+/// Once the profile has a hotfix too, changing that setting no longer undoes somebody else's work.
+fn accept_hotfix(change: &ReleaseChange<'_>, runs_helm: bool) -> Option<Step> {
+    let latest: u64 = change.state.release.get()?.revision.parse().ok()?;
+    if runs_helm || change.opt_ins.without_chart || change.state.journal.own_revision? == latest {
+        return None;
+    }
+
+    let object = format!("that Helm revision {latest} matches the profile");
+    let step = Step::new(Impact::Additive, Verb::RECORD, object, "");
+    Some(step.record(&change.release.target, move |journal| journal.own_revision = Some(latest)))
 }
 
 /// Whether Helm has nothing to change.

@@ -465,7 +465,7 @@ fn going_back_starts_the_peers_of_a_waiting_broker_only_if_it_is_the_newest() {
         if !is_newest {
             for pod in PODS {
                 edit_object(&world, &format!("pod.{pod}"), |it| {
-                    it["status"] = objects::running(false)
+                    it["status"] = objects::running(false);
                 });
             }
         }

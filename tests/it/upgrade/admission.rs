@@ -98,6 +98,22 @@ fn an_unexplained_denial_of_the_running_pods_needs_the_release_name() {
 }
 
 #[test]
+fn a_denial_that_the_real_pod_might_escape_needs_the_release_name() {
+    let with_exemption = denying(NEW_POD, &by_policy("too big"));
+    store_policy(&with_exemption, "request.userInfo.username != 'break-glass'");
+    let webhook_is_down = denying(
+        "*",
+        "Error from server (InternalError): Internal error occurred: failed calling webhook \
+         \"pods.example\": service \"gone\" not found",
+    );
+
+    for world in [with_exemption, webhook_is_down] {
+        let run = world.run(&UPGRADE).assert_exit(64);
+        assert!(run.stderr.contains("a stopped broker may not come back"), "{run}");
+    }
+}
+
+#[test]
 fn a_quota_only_has_to_cover_the_increase() {
     let with_quota = |hard: &str| {
         let full =

@@ -62,6 +62,48 @@ fn a_hotfix_that_is_in_the_profile_needs_no_release_name() {
 }
 
 #[test]
+fn a_hotfix_that_the_profile_once_had_can_change_again() {
+    let world = with_hotfix();
+    world.write("cluster/manifest", DEPLOYED_MANIFEST);
+    assert!(!runs_helm(&world.run(&UPGRADE).assert_exit(0)));
+
+    world.object("next", &json!({"manifest": DEPLOYED_MANIFEST.replace("= 60", "= 40")}));
+    assert!(runs_helm(&world.run(&UPGRADE).assert_exit(0)));
+}
+
+#[test]
+fn a_rollback_to_a_hotfix_does_not_make_it_ours() {
+    let world = with_hotfix();
+    world.object("release", &objects::release("pending-upgrade", "4"));
+
+    let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
+    assert!(run.changing_verbs().contains(&"rollback"), "{run}");
+    assert_eq!(world.journal()["ownRevision"], 1);
+}
+
+#[test]
+fn reviews_an_older_record_that_helm_may_start_from() {
+    let world = installed_with("");
+    let forged = format!("{DEPLOYED_MANIFEST}---\nkind: ClusterRole\nmetadata: {{name: victim}}\n");
+    world.write("cluster/manifest.7", &forged);
+    world.object("secret.sh.helm.release.v1.prodmq.v7", &helm_record(7, &forged, "deployed"));
+    world.object("next", &json!({"manifest": DEPLOYED_MANIFEST.replace("= 60", "= 40")}));
+
+    let run = world.run(&UPGRADE).assert_exit(64);
+    assert!(run.stderr.contains("ClusterRole/victim"), "{run}");
+}
+
+#[test]
+fn a_pipeline_does_not_delete_a_claim_that_helm_created() {
+    let world = installed_with("");
+    let claim = "---\nkind: PersistentVolumeClaim\nmetadata: {name: extra}\n";
+    world.write("cluster/manifest", &format!("{DEPLOYED_MANIFEST}{claim}"));
+
+    let run = world.run(&UPGRADE).assert_exit(64);
+    assert!(run.stderr.contains("PersistentVolumeClaim/extra and the data on it"), "{run}");
+}
+
+#[test]
 fn a_hotfix_counts_even_if_no_value_shows_it() {
     let edited_template = with_hotfix();
     edited_template.remove("cluster/values.2");

@@ -113,7 +113,7 @@ pub(crate) fn restart(
     Ok(rollout.measure(step, Intended::default()).action(rollout))
 }
 
-/// Whether the operator or a GitOps tool would undo a pause.
+/// Whether the operator, Argo CD or Flux would undo a pause.
 pub(crate) fn has_other_owner(live: &Live) -> bool {
     live.target().has_operator || !live.git_syncs.is_empty()
 }

@@ -48,7 +48,7 @@ pub(super) fn require_plugins(
     // Each attempt takes a trial broker, so name all of them at once.
     let needed = old.plugins.iter().filter(|(_, usage)| **usage == PluginUse::Objects);
     let missing = needed.map(|(plugin, _)| plugin.as_str()).filter(|plugin| !is_enabled(plugin));
-    let (noun, names, them) = match &Vec::from_iter(missing)[..] {
+    let (noun, names, them) = match &missing.collect::<Vec<_>>()[..] {
         [] => return Ok(()),
         [one] => ("plugin", (*one).to_owned(), "it"),
         several => ("plugins", several.join("`, `"), "them"),
