@@ -44,17 +44,16 @@ pub(crate) fn run(args: &HistoryArgs, context: &Context) -> Result<ExitCode> {
     context.require_kubectl()?;
 
     // Like `status`, this works without permission to read Secrets.
-    let query = StateQuery::new(&release, &[]);
-    let (state, _refused) = query.read_objects(&context.tools.read(&query.get()))?;
+    let query = StateQuery { asks_helm: false, ..StateQuery::new(&release, &[]) };
+    let state = query.parse(context, &query.read(context))?.state;
 
-    let mut live = Live::new(&release, state);
+    let live = Live::new(&release, state);
     require_readable_journal(&live)?;
     if let Some(problem) = live.stored_journal.problem() {
         let mut refusal = problem.refusal(target, &names.journal, &profile.name);
         refusal.unchanged = false;
         return Err(refusal.into());
     }
-    live.judge_lease(&context.tools, &release, context.now());
 
     let is_locked = live.lease.as_ref().is_some_and(|lease| !lease.is_expired);
     let if_last = match (is_locked, live.is_lease_hidden) {

@@ -118,7 +118,7 @@ pub(crate) fn plan(
 
     // Plan the installation as if the old release were already deleted.
     let old = (!is_replaced).then(|| state.take_release(&note, &release.profile.image.tag));
-    let mut install = plan_installation(context, release, state, credentials, old.is_some())?;
+    let mut install = plan_installation(context, release, &state, credentials, old.is_some())?;
 
     install.outline.warnings.extend(offer);
     install.outline.warnings.extend(source.warning.map(Text::from));

@@ -80,7 +80,7 @@ fn if_continuing(outage: &Outage, option: &StrategyOption, lost: &[String]) -> S
         return format!("mqctl will {}. That {}.", option.title(), option.risk);
     }
 
-    let mut sentences = consequences(&outage.queues, lost);
+    let mut sentences = consequences(outage.queues.as_ref(), lost);
     sentences.push("The newest queues and users may be lost".to_owned());
     sentences.push("No volume is deleted.".to_owned());
     sentences.join(". ")

@@ -11,7 +11,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::discovery;
 use crate::live::observe::permissions::RECOVER_PERMISSIONS;
 use crate::live::refusals::require_started;
-use crate::operations::recovery::outage::Outage;
+use crate::operations::recovery::outage::{Outage, OutageQuery};
 use crate::operations::recovery::run::run_recovery;
 use crate::operations::recovery::selection::{
     SelectedStrategy, continuing, select_if_allowed, select_requested,
@@ -77,10 +77,19 @@ pub enum MethodChoice {
 pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
     let mut method = require_method(args, context)?;
 
-    let mut outage =
-        Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
+    let query = OutageQuery {
+        name: args.name.as_deref(),
+        helper_pods: !args.no_helper_pods,
+        permissions: &RECOVER_PERMISSIONS,
+        discarded: None,
+    };
+    let outage = Outage::read(context, query)?;
     require_started(&outage.release.profile, &outage.state)?;
-    outage.read_volumes(context, "force-boot", false)?;
+
+    let pod =
+        args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker).to_owned());
+    let outage =
+        outage.with_volumes(context, "force-boot", false)?.reviving(context, pod.as_deref())?;
 
     // These methods rely on Kubernetes to roll a pod template out, and then back again.
     let changes_template = matches!(method, ForceBootMethod::StatefulSet | ForceBootMethod::Chart);
@@ -92,33 +101,23 @@ pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
         );
     }
 
-    let pod =
-        args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker).to_owned());
     let request = pod.as_deref().map_or(Request::Any, |pod| Keep(pod).into());
-
-    // Only one side may ever run, so going back to the old brokers gives up on all others.
-    let revivable = outage.revivable();
-    if pod.as_ref().is_some_and(|pod| revivable.contains(pod)) {
-        outage.change_given_up(outage.evidence().pods_where(|it| !revivable.contains(&it.pod)));
-    }
-    outage.read_queues(context, request)?;
-
     let mut options = outage.strategies(request);
     for option in options.iter_mut().filter(|option| option.strategy == Strategy::ForceBoot) {
         option.seconds += RESTART_SECONDS * method.restarts(outage.release.profile.replicas);
     }
     if let Some(guess) = show_evidence(context, &outage, &options, None)? {
-        return run_recovery(context, &mut outage, &guess, "force-boot");
+        return run_recovery(context, outage, &guess, "force-boot");
     }
 
     let mut selected = match continuing(&outage, Strategy::ForceBoot, request) {
-        Some(interrupted) => return run_recovery(context, &mut outage, &interrupted, "force-boot"),
+        Some(interrupted) => return run_recovery(context, outage, &interrupted, "force-boot"),
         None => select(context, &outage, &options, request)?,
     };
     if selected.strategy == Strategy::ForceBoot {
         selected.force_boot_method = method;
     }
-    run_recovery(context, &mut outage, &selected, "force-boot")
+    run_recovery(context, outage, &selected, "force-boot")
 }
 
 /// Falls back to a safer strategy if there is one, since what the user really wants is a running

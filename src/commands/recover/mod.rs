@@ -15,7 +15,7 @@ use crate::error::exit_code::ExitCode;
 use crate::live::discovery;
 use crate::live::observe::permissions::RECOVER_PERMISSIONS;
 use crate::live::refusals::require_started;
-use crate::operations::recovery::outage::Outage;
+use crate::operations::recovery::outage::{Outage, OutageQuery};
 use crate::operations::recovery::run::run_recovery;
 use crate::operations::recovery::selection::{self, SelectedStrategy};
 use crate::operations::recovery::{give_up, way_forward};
@@ -124,13 +124,29 @@ impl StrategyChoice {
     }
 }
 
+impl RecoverArgs {
+    /// The query that only reads.
+    fn query(&self) -> OutageQuery<'_> {
+        OutageQuery {
+            name: self.name.as_deref(),
+            helper_pods: !self.no_helper_pods,
+            permissions: &[],
+            discarded: None,
+        }
+    }
+}
+
 pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     if args.evidence_only {
         return save_evidence_only(args, context);
     }
 
-    let mut outage =
-        Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
+    let replaces = args.strategy == Some(StrategyChoice::Replace);
+    let discarded = args.broker.as_deref().filter(|_| replaces);
+    let outage = Outage::read(
+        context,
+        OutageQuery { permissions: &RECOVER_PERMISSIONS, discarded, ..args.query() },
+    )?;
 
     if outage.state.is_hold_record_damaged && outage.evidence().healthy() {
         return context.run_plan(&give_up::correct_record("recover", &outage.state));
@@ -140,27 +156,23 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
         args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker).to_owned());
 
     // The broker being replaced may be running or unresponsive. The plan checks all the others.
-    if args.strategy == Some(StrategyChoice::Replace) {
+    if replaces {
         let stranded =
             outage.evidence().pods_where(|it| it.absence == Some(Absence::StrandedVolume));
         let request =
             pod.as_ref().or(stranded.first()).map_or(Request::Any, |it| Discard(it).into());
-        outage.read_queues(context, request)?;
 
         let mut selected =
             selection::select_requested(context, &outage, Strategy::Replace, request)?;
         selected.is_powered_off = args.powered_off;
-        return run_recovery(context, &mut outage, &selected, "recover");
+        return run_recovery(context, outage, &selected, "recover");
     }
 
-    let verdict = EvidenceReport::new(&outage).verdict();
-    let is_finished = outage.recovery_in_progress().is_none() && !outage.state.pods_held_back;
-    match verdict {
-        Verdict::Unknown => return Ok(print_verdict(context, &outage)),
-        _ if outage.readings.evidence.healthy() && is_finished => {
-            return queues::run(context, outage, args.empty_damaged);
-        }
-        Verdict::Healthy | Verdict::Unhealthy => {}
+    if EvidenceReport::new(&outage).verdict() == Verdict::Unknown {
+        return Ok(print_verdict(context, &outage));
+    }
+    if outage.is_over() {
+        return queues::run(context, outage, args.empty_damaged);
     }
 
     discovery::require_stateful_set(&outage.release)?;
@@ -173,7 +185,7 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     output::print_status(page);
 
     // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.
-    outage.read_volumes(context, "recover", args.strategy.is_none())?;
+    let outage = outage.with_volumes(context, "recover", args.strategy.is_none())?;
     if matches!(args.strategy, None | Some(StrategyChoice::Auto))
         && let Some(crash) = outage.unrecoverable_crash()
     {
@@ -183,8 +195,6 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     }
 
     let request = pod.as_deref().map_or(Request::Any, |pod| Keep(pod).into());
-    outage.read_queues(context, request)?;
-
     let mut options = outage.strategies(request);
     let shows_menu = context.interactivity == Interactivity::Interactive
         && args.strategy.is_none()
@@ -203,17 +213,12 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     let Some(mut selected) = selected else { return Ok(ExitCode::Success) };
 
     selected.is_powered_off |= args.powered_off;
-    run_recovery(context, &mut outage, &selected, "recover")
+    run_recovery(context, outage, &selected, "recover")
 }
 
 /// Reads the evidence, shows it and saves it in the cluster. Changes nothing else.
 fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
-    let mut outage = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &[])?;
-    outage.read_volumes(context, "recover", true)?;
-
-    if !outage.evidence().healthy() {
-        outage.read_queues(context, Request::Any)?;
-    }
+    let outage = Outage::read(context, args.query())?.with_volumes(context, "recover", true)?;
     let evidence = &outage.readings.evidence;
 
     let report = EvidenceReport::new(&outage);

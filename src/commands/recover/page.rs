@@ -60,7 +60,7 @@ impl<'a> EvidenceReport<'a> {
             chart_title: outage.release.profile.chart_title(),
             evidence: &outage.readings.evidence,
             saved_in: &outage.release.names.evidence,
-            problems: &outage.health.problems,
+            problems: outage.health.as_ref().map_or(&[], |health| &health.problems),
             failed: &outage.readings.failed,
             readers: &outage.readings.readers,
         }

@@ -39,7 +39,7 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
         };
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let health = &outage.health;
+    let Some(health) = &outage.health else { return Ok(print_verdict(context, &outage)) };
     let Some(mut plan) = repair_queues(release, state, &cluster, health, may_empty, timeout)?
     else {
         return Ok(print_verdict(context, &outage));

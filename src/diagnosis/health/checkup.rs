@@ -14,15 +14,13 @@ use super::{ExpectedHealth, Health, silent_nodes};
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
 use crate::error::ErrorKind;
-use crate::helm::HelmRelease;
 use crate::kube::kubectl;
-use crate::kube::read::{Objects, Reason};
 use crate::live::data_location::require_deployed_names;
 use crate::live::failed_read::{FailedRead, Read};
-use crate::live::journal;
 use crate::live::observe::StateQuery;
-use crate::live::state::helm_records::{self, HelmRecords};
-use crate::live::state::{BrokerPod, ClusterState, Existence, PodState};
+use crate::live::observe::readable::{Observation, Replies};
+use crate::live::state::helm_records::HelmRecords;
+use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::profile::Release;
 use crate::rabbitmq::{BrokerStatus, StatusQuery, broker, queue_report};
 use crate::system::parallel;
@@ -48,29 +46,6 @@ pub(crate) struct Checkup {
 
 /// Shows partial results while the brokers in these pods are slow to respond.
 pub(crate) type ShowInterim<'a> = &'a dyn Fn(Checkup, &[&str]) -> Option<InterimPage>;
-
-/// Everything that doesn't come from a broker.
-struct Reads {
-    objects: Objects,
-    helm_release: Result<Option<HelmRelease>, FailedRead>,
-    helm_records: Option<Result<HelmRecords, Reason>>,
-}
-
-impl Reads {
-    fn fetch(context: &Context, release: &Release) -> Self {
-        let from_helm = || {
-            parallel::both(
-                || helm_records::fetch_latest(context, &release.target),
-                || helm_records::fetch(&context.tools, release),
-            )
-        };
-        let ((latest, helm_records), objects) =
-            parallel::both(from_helm, || context.tools.read(&StateQuery::new(release, &[]).get()));
-
-        let helm_release = latest.map_err(|error| FailedRead::from_error(Read::HelmList, error));
-        Self { objects, helm_release, helm_records }
-    }
-}
 
 /// `status` specifies what to ask the brokers besides their health.
 pub(crate) fn fetch(
@@ -102,7 +77,7 @@ pub(crate) fn fetch(
         silent_nodes::find(&context.tools, target, &names.pods, so_far)
     };
     let (reads, replies) = parallel::both(
-        || reads.get_or_init(|| Reads::fetch(context, release)),
+        || reads.get_or_init(|| StateQuery::new(release, &[]).read(context)),
         || context.tools.run_all_watching(&calls, secrets, INTERIM_DELAY, &mut meanwhile),
     );
     drop(interim);
@@ -119,33 +94,19 @@ fn judge(
     context: &Context,
     release: &Release,
     secrets: &SecretStore,
-    reads: &Reads,
+    reads: &Replies,
     replies: &[CommandOutput],
     are_final: bool,
 ) -> Result<Checkup> {
     let Release { target, names, .. } = release;
 
     // Kubernetes and Helm.
-    let (mut state, mut failed) = StateQuery::new(release, &[]).read_objects(&reads.objects)?;
+    let Observation { mut state, records, mut failed, .. } =
+        StateQuery::new(release, &[]).parse(context, reads)?;
     if state.stateful_set.is_some() {
         // The ConfigMaps only matter if they hold the only copy of the StatefulSet.
         failed.retain(|failed| failed.read != Read::ConfigMaps);
     }
-    match reads.helm_release.clone() {
-        Ok(listed) => {
-            state.release = Existence::read(listed);
-            failed.extend(state.lost_release(target));
-        }
-        Err(read) => failed.push(read),
-    }
-
-    let mut records = HelmRecords::default();
-    match &reads.helm_records {
-        Some(Ok(found)) => records.clone_from(found),
-        Some(Err(reason)) => failed.push(FailedRead::from_reason(Read::HelmRecords, reason)),
-        None => {}
-    }
-    state.renamed_from.clone_from(&records.renamed_from);
     require_deployed_names(release, &state)?;
 
     // The brokers.
@@ -162,8 +123,6 @@ fn judge(
         }
     }
 
-    journal::verify(&context.tools, release, &mut state)?;
-    state.judge_lease(&context.tools, release, context.now());
     state.drop_spent_record(&answered(&names.pods, &answers));
 
     let mut queues = Queues::from_answers(&answers, &state.expected_pods(names));

@@ -1,6 +1,50 @@
 //! Finds the events that explain why an object is stuck.
 
-use crate::kube::objects::Event;
+use anyhow::Result;
+
+use crate::kube::kubectl;
+use crate::kube::objects::{self, Event};
+use crate::kube::target::Target;
+use crate::kube::tools::Tools;
+use crate::live::failed_read::{FailedRead, Read};
+use crate::live::state::{ClusterState, Existence};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EventScope {
+    Namespace,
+    WithNodes,
+}
+
+impl ClusterState {
+    /// Returns why the namespace's events couldn't be read, if so. Many users can't read those of
+    /// the nodes, so that doesn't count.
+    pub(crate) fn fetch_events(
+        &mut self,
+        tools: &Tools,
+        target: &Target,
+        scope: EventScope,
+    ) -> Result<Option<FailedRead>> {
+        let listed = tools.read(&kubectl::list_all(target, "events"));
+        if let Some((_, reason)) = listed.unknown().next() {
+            return Ok(Some(FailedRead::from_reason(Read::Events, reason)));
+        }
+
+        let mut events: Vec<Event> = listed.parse()?;
+        if scope == EventScope::WithNodes {
+            let of_nodes = tools.read(&kubectl::list_node_events(target)).visible();
+            events.extend(
+                objects::read_all::<Event>(&of_nodes)?.into_iter().filter(Event::is_about_node),
+            );
+        }
+        self.events = Existence::Present(events);
+        Ok(None)
+    }
+
+    /// Only conclude something from an event that's here, because they may not have been read.
+    pub(crate) fn known_events(&self) -> &[Event] {
+        self.events.get().map_or(&[], Vec::as_slice)
+    }
+}
 
 /// Event reasons that don't explain anything.
 const ROUTINE: [&str; 6] = ["Scheduled", "Created", "Started", "Killing", "Pulled", "Unhealthy"];

@@ -26,8 +26,7 @@ use crate::system::process::CommandSpec;
 /// The kinds that mqctl can do without. Namespaces and StorageClasses are cluster-scoped, so many
 /// users can't read them. Read-only commands don't need the Lease, the `CronJob` or the ConfigMaps,
 /// and for other commands the permission check reports what's missing.
-pub(super) const OPTIONAL_KINDS: [&str; 5] =
-    ["configmap", "cronjob", "namespace", "storageclass", "lease"];
+const OPTIONAL_KINDS: [&str; 5] = ["configmap", "cronjob", "namespace", "storageclass", "lease"];
 
 /// The reads behind an observation. A plan repeats them before its first change.
 #[derive(Clone, Debug, PartialEq)]
@@ -99,10 +98,7 @@ impl<'a> StateQuery<'a> {
         let (review, (objects, release)) =
             parallel::both(|| self.review_permissions(tools), || reads.run(tools));
 
-        let mut state = by_name.parse_objects(&objects)?;
-        StateReads::require_readable(&objects)?;
-        journal::verify(tools, named, &mut state)?;
-
+        let mut state = by_name.parse_state(tools, &objects, &[])?;
         state.release = release?;
         state.denied = review.denied;
         state.owners.note(target, &objects);
@@ -129,7 +125,7 @@ impl<'a> StateQuery<'a> {
     }
 
     /// The query for all of the release's objects by name.
-    pub(crate) fn get(&self) -> Query {
+    pub(super) fn get(&self) -> Query {
         let Release { profile, target, names } = self.release;
 
         let workload = if profile.is_deployment() { "deployment" } else { "statefulset" };
@@ -178,8 +174,14 @@ impl<'a> StateQuery<'a> {
         kubectl::get(target, &objects)
     }
 
-    /// Parses the state from whatever could be read. The caller decides which gaps it tolerates.
-    pub(super) fn parse_objects(&self, read: &Objects) -> Result<ClusterState> {
+    /// # Errors
+    /// An object couldn't be read, and its kind is neither optional nor `tolerated`.
+    pub(super) fn parse_state(
+        &self,
+        tools: &Tools,
+        read: &Objects,
+        tolerated: &[&str],
+    ) -> Result<ClusterState> {
         let Release { profile, target, names } = self.release;
         if operator::is_missing(read) {
             return Err(not_installed(target).into());
@@ -217,6 +219,11 @@ impl<'a> StateQuery<'a> {
         if self.storage_class.is_some_and(|name| is_absent("storageclass", name)) {
             state.storage_class = Existence::Missing;
         }
+
+        read.require_readable_except(|kind| {
+            OPTIONAL_KINDS.contains(&kind) || tolerated.contains(&kind)
+        })?;
+        journal::verify(tools, self.release, &mut state)?;
         Ok(state)
     }
 }

@@ -17,6 +17,7 @@ use crate::kube::read::Reason;
 use crate::kube::target::{Origin, Target};
 use crate::kube::tools::Tools;
 use crate::live::data_location;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::profile::Release;
 use crate::text::{Command, Text};
 
@@ -24,10 +25,10 @@ const MAPKUBEAPIS: &str = "https://github.com/helm/helm-mapkubeapis";
 
 /// A release record that Helm cannot use.
 #[derive(Clone, Debug, PartialEq)]
-pub struct UnusableRecord {
-    pub revision: u32,
+pub(crate) struct UnusableRecord {
+    pub(crate) revision: u32,
     /// The objects whose APIs the cluster doesn't serve. Never empty.
-    pub removed: Vec<RemovedApi>,
+    pub(crate) removed: Vec<RemovedApi>,
 }
 
 impl UnusableRecord {
@@ -90,7 +91,25 @@ pub(crate) fn are_in_secrets(context: &Context) -> bool {
         .is_none_or(|driver| matches!(driver.as_str(), "secret" | "secrets"))
 }
 
-/// What `helm list` would say, for a report. Starting Helm costs more than all of a report's other
+/// An external chart's records contain everything that `helm list` prints, and also show whether Helm
+/// can use them. For the built-in chart, the latest revision is enough.
+pub(crate) fn fetch_for_report(
+    context: &Context,
+    release: &Release,
+) -> Result<HelmRecords, FailedRead> {
+    if are_in_secrets(context)
+        && let Some(records) = fetch(&context.tools, release)
+    {
+        return records.map_err(|reason| FailedRead::from_reason(Read::HelmRecords, &reason));
+    }
+
+    match fetch_latest(context, &release.target) {
+        Ok(release) => Ok(HelmRecords { release, ..HelmRecords::default() }),
+        Err(error) => Err(FailedRead::from_error(Read::HelmList, error)),
+    }
+}
+
+/// What `helm list` would say. Starting Helm costs more than all of a report's other
 /// reads, so it's only asked if no record turns up.
 pub(crate) fn fetch_latest(context: &Context, target: &Target) -> Result<Option<HelmRelease>> {
     if target.origin != Origin::Objects

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::MAX_BROKERS;
 use super::credentials::tls_secret::TlsSecret;
-use super::credentials::users::UserState;
 use super::journal::{Journal, Migration, StoredJournal};
 use crate::chart::ResourceNames;
 use crate::helm::HelmRelease;
@@ -25,7 +24,6 @@ pub use super::credentials::retired::RetiredSecrets;
 pub use crate::kube::objects::VolumeClaim;
 pub use baseline::Baseline;
 pub(crate) use from_objects::read_secret;
-pub use helm_records::UnusableRecord;
 pub use owning_profile::ProfileMismatch;
 pub use pod::{BrokerPod, PodState, VolumeNode};
 pub use scaled_to_zero::ScaledToZero;
@@ -155,20 +153,10 @@ pub struct ClusterState {
     /// Who created each object that the query read by name.
     pub owners: Owners,
 
-    // No operation depends on the fields below. Each belongs to the commands that fill it in.
-    /// The state of the profile's `users`. From `users::fetch`, for `install`, `upgrade`, `plan`
-    /// and `rebuild`.
-    pub users: Option<UserState>,
-    /// The built-in chart's ConfigMaps that differ from Helm's manifest. Only `install`, `upgrade`
-    /// and `plan` look for them, and only if a broker isn't ready.
-    pub edited_config_maps: Vec<String>,
-    /// A release record that Helm cannot use. Only `doctor` looks for it.
-    pub unusable_record: Option<UnusableRecord>,
-    /// The chart of a Helm release without a profile. Only `doctor` reads it.
-    pub chart_source: Option<chart_source::ChartSource>,
-    /// Namespace and node events. Only `doctor` and `recover` fetch them, and only if a pod isn't ready.
-    pub events: Vec<Event>,
-    /// The volume annotations saved in a backup. `backup restore` sets this for its install.
+    /// `Unknown` until `fetch_events`, which only pays off if a pod isn't ready.
+    pub events: Existence<Vec<Event>>,
+
+    /// What `backup restore` will put on the volumes, for its install: their annotations.
     pub restored_annotations: Option<BTreeMap<String, String>>,
     /// Likewise, whether that backup's metadata is in Khepri.
     pub restores_khepri: Option<bool>,
@@ -203,6 +191,15 @@ impl<T> Existence<T> {
 
     pub fn is_missing(&self) -> bool {
         matches!(self, Self::Missing)
+    }
+}
+
+impl<T> Existence<Vec<T>> {
+    pub(crate) fn as_mut_slice(&mut self) -> &mut [T] {
+        match self {
+            Self::Present(items) => items,
+            Self::Missing | Self::Unknown => &mut [],
+        }
     }
 }
 

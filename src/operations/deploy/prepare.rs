@@ -24,6 +24,7 @@ use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::definitions::{Definitions, DefinitionsFile};
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::forecast::drift::edited_config_map;
 use crate::diagnosis::forecast::drift::{Difference, DriftInput, exposure};
 use crate::diagnosis::forecast::{dead_values, lint};
 use crate::engine::deploy::gate;
@@ -31,6 +32,7 @@ use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
+use crate::live::credentials::users::UserState;
 use crate::live::credentials::{self, ResolvedCredentials, users};
 use crate::live::observe::permissions::{
     EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS,
@@ -155,14 +157,7 @@ pub(crate) fn prepare_for(
     let mut state = read_to_change(context, release, mode == Mode::Preview, opt_ins)?;
     let release = &state.with_installed_version(release);
     let profile = &release.profile;
-    state.users = users::fetch(&context.tools, release, &state)?;
-
-    // A key that somebody has removed leaves no conflict for the preview to find.
-    if state.is_outage()
-        && let Some(edits) = config_edits::fetch(&context.tools, &release.target, &state)
-    {
-        state.edited_config_maps = edits.names;
-    }
+    let users = users::fetch(&context.tools, release, &state)?;
 
     if state.journal.operation_kind() == Some(OperationKind::MoveVolumes) {
         return Ok(PreparedPlan::prerequisite(move_volumes::settle(context, release)?, local));
@@ -200,12 +195,13 @@ pub(crate) fn prepare_for(
     if moving.is_some() {
         move_volumes::assume_moved(profile, &mut state);
     }
-    let mut change = match plan_change(context, release, &state, &credentials, mode, opt_ins)? {
-        PlannedChange::Prerequisite(plan) => {
-            return Ok(PreparedPlan::prerequisite(*plan, credentials));
-        }
-        PlannedChange::Change(change) => change.to_plan(),
-    };
+    let mut change =
+        match plan_change(context, release, &state, users.as_ref(), &credentials, mode, opt_ins)? {
+            PlannedChange::Prerequisite(plan) => {
+                return Ok(PreparedPlan::prerequisite(*plan, credentials));
+            }
+            PlannedChange::Change(change) => change.to_plan(),
+        };
     let Some(mut plan) = moving else {
         return Ok(PreparedPlan {
             plan: change,
@@ -233,6 +229,7 @@ pub(crate) fn plan_change(
     context: &Context,
     release: &Release,
     state: &Live,
+    users: Option<&UserState>,
     credentials: &ResolvedCredentials,
     mode: Mode,
     opt_ins: OptIns<'_>,
@@ -258,6 +255,7 @@ pub(crate) fn plan_change(
         later: if finishes_step_first { &[] } else { later },
         finishes_step_first,
         state,
+        users,
         now: context.now(),
         credentials,
         chart: profile.chart_source(&context.cache()?),
@@ -335,7 +333,7 @@ fn plan_request(
         intended: &fallout.intended,
         import: import.as_ref(),
         forecast: &find_risks(request, &preview),
-        drift: &find_drift(request, next, definitions),
+        drift: &find_drift(context, request, next, definitions),
     };
 
     // Plan the features around the release, and then the change as a whole.
@@ -513,6 +511,7 @@ fn find_risks(request: &ChangeRequest<'_>, preview: &ChangePreview) -> Vec<Findi
 
 /// The differences between the profile and the release, including those that the brokers report.
 fn find_drift(
+    context: &Context,
     request: &ChangeRequest<'_>,
     next: &NextRevision,
     definitions: Option<Definitions>,
@@ -524,7 +523,15 @@ fn find_drift(
         .filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)))
         .collect();
 
-    DriftInput { release, state, answers, definitions }.differences()
+    let mut drift = DriftInput { release, state, answers, definitions }.differences();
+
+    // A key that somebody has removed leaves no conflict for the preview to find.
+    if state.is_outage()
+        && let Some(edits) = config_edits::fetch(&context.tools, &release.target, state)
+    {
+        drift.extend(edits.names.iter().map(|name| edited_config_map(&release.profile, name)));
+    }
+    drift
 }
 
 /// Plans the certificate, the applications' Secrets and the backup schedule.
@@ -561,7 +568,9 @@ fn plan_additions<'a>(
     }
 
     // A problem with a binding must not block a plan that may end an outage.
-    match (Bindings { tools: &context.tools, release, state }).update_all(issues_certificate) {
+    match (Bindings { tools: &context.tools, release, state })
+        .update_all(change.users, issues_certificate)
+    {
         Ok(steps) => additions.bindings = steps,
         Err(error) if state.is_outage() => {
             let reason = error.downcast::<Failure>()?.message;

@@ -12,6 +12,7 @@ use crate::helm::ChartSource;
 use crate::kube::objects::VolumeClaim;
 use crate::live::Live;
 use crate::live::credentials::ResolvedCredentials;
+use crate::live::credentials::users::UserState;
 use crate::live::preview::render::chart_values;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
@@ -33,6 +34,8 @@ pub struct ChangeRequest<'a> {
     pub finishes_step_first: bool,
     /// The current state.
     pub state: &'a Live,
+    /// The state of the profile's `users`. `None` if it has none.
+    pub users: Option<&'a UserState>,
     pub now: Timestamp,
     pub credentials: &'a ResolvedCredentials,
     /// The chart, as it is passed to Helm.

@@ -97,7 +97,8 @@ impl Recovery<'_> {
     /// Kubernetes also calls a node unreachable if only its kubelet is, and a journal can be forged.
     pub(super) fn require_lost_are_down(&self) -> Result<(), Failure> {
         let is_absent = |pod: &String| self.absence_of(pod).is_some();
-        let mut running = self.input.queues.running.iter().map(|broker| pod_of(broker));
+        let mut running =
+            self.input.queues.iter().flat_map(|it| &it.running).map(|broker| pod_of(broker));
         let Some(pod) = running.find(|pod| self.details.lost.contains(pod) && is_absent(pod))
         else {
             return Ok(());

@@ -71,8 +71,8 @@ pub struct RecoveryInput<'a> {
     pub evidence: &'a Evidence,
     /// What this run read. Unlike the evidence, it covers the brokers that were given up.
     pub(crate) readings: &'a [PartialReading],
-    /// Empty if no broker could list them.
-    pub queues: &'a ClusterQueues,
+    /// `None` if no broker could list them.
+    pub queues: Option<&'a ClusterQueues>,
     pub strategy: Strategy,
     pub details: &'a StrategyDetails,
     pub force_boot_method: ForceBootMethod,

@@ -20,11 +20,10 @@ use crate::diagnosis::outage::evidence::saved_readings::SavedReadings;
 use crate::diagnosis::outage::evidence::{BrokerEvidence, Conclusion, Evidence};
 use crate::diagnosis::outage::strategy::next_step::NextStep;
 use crate::diagnosis::outage::strategy::{
-    self, Discard, Request, Strategy, StrategyDetails, StrategyOption, tried,
+    self, Request, Strategy, StrategyDetails, StrategyOption, tried,
 };
 use crate::engine::{Plan, lease};
 use crate::error::Failure;
-use crate::helm;
 use crate::kube::kubectl::{self, Permission};
 use crate::kube::objects;
 use crate::kube::objects::pod::PodSpec;
@@ -32,11 +31,13 @@ use crate::kube::objects::stateful_set::StatefulSet;
 use crate::live::credentials::{self, UnfinishedRotation};
 use crate::live::failed_read::{FailedRead, Read};
 use crate::live::journal::recovery::{CutOffBroker, RecoveryInProgress};
+use crate::live::observe::events::EventScope;
 use crate::live::observe::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::live::observe::{
     StateQuery, fetch_volume_nodes, require_permissions_in, require_readable_journal,
 };
 use crate::live::preview::chart_match;
+use crate::live::state::helm_records;
 use crate::live::state::pod::image_parts;
 use crate::live::state::{ClusterState, Existence, PodState};
 use crate::live::{Live, discovery};
@@ -48,7 +49,20 @@ use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::system::process::Program;
 use crate::system::timestamp::Timestamp;
 
-/// The state of a release whose brokers may have stopped.
+/// What the user asked for, as far as it affects what has to be read.
+#[derive(Clone, Copy)]
+pub(crate) struct OutageQuery<'a> {
+    pub(crate) name: Option<&'a str>,
+    /// mqctl may create helper pods.
+    pub(crate) helper_pods: bool,
+    /// Empty if the caller won't change the release.
+    pub(crate) permissions: &'a [Permission],
+    /// The broker to replace, as in `--broker`. It may be running, but its view doesn't count.
+    pub(crate) discarded: Option<&'a str>,
+}
+
+/// The state of a release whose brokers may have stopped. It's always complete enough to plan with:
+/// whatever changes the evidence returns a new one.
 pub(crate) struct Outage {
     /// The release that `state` describes. A recovery through the chart may adjust its version.
     pub(crate) release: Release,
@@ -59,27 +73,23 @@ pub(crate) struct Outage {
     /// Missing Secrets that the pods need in order to start.
     pub(crate) missing_secrets: Vec<String>,
     pub(crate) rotation: Option<UnfinishedRotation>,
-    /// Empty unless all brokers are running, since otherwise the stopped broker is the problem.
-    pub(crate) health: HealthReport,
-    /// Empty unless a running broker has listed them.
-    pub(crate) queues: ClusterQueues,
+    /// `None` unless all brokers are running, since otherwise the stopped broker is the problem.
+    pub(crate) health: Option<HealthReport>,
+    /// `None` unless a recovery may be needed, and a broker that stays has listed them.
+    pub(crate) queues: Option<ClusterQueues>,
+    discarded: Option<String>,
     saved: SavedReadings,
 }
 
 impl Outage {
-    /// Reads the release. If `permissions` is not empty, the caller will change the release. In
-    /// that case, this function also checks them, and waits while another mqctl process holds the
-    /// Lease.
+    /// Reads the release. If the caller will change it, this also checks the permissions, and waits
+    /// while another mqctl process holds the Lease.
     ///
     /// # Errors
     /// The profile cannot be loaded, the cluster cannot be read, a permission is missing, another
     /// mqctl process is changing the release, or the user presses Ctrl-C.
-    pub(crate) fn read(
-        context: &Context,
-        name: Option<&str>,
-        helper_pods: bool,
-        permissions: &[Permission],
-    ) -> Result<Self> {
+    pub(crate) fn read(context: &Context, query: OutageQuery<'_>) -> Result<Self> {
+        let OutageQuery { name, helper_pods, permissions, discarded } = query;
         let desired = discovery::load(context, name)?;
         context.tools.require_installed(&Program::Kubectl)?;
 
@@ -105,8 +115,7 @@ impl Outage {
         fetch_volume_nodes(&context.tools, &release, &mut state)?;
         if state.stateful_set.is_some() && state.pods.len() < release.names.pods.len() {
             // Only an event shows that a quota or policy rejected a pod.
-            let events = context.tools.read(&kubectl::list_all(target, "events"));
-            state.events = objects::read_all(&events.visible())?;
+            state.fetch_events(&context.tools, target, EventScope::Namespace)?;
         }
 
         let saved = state.evidence.get().map(SavedReadings::read).unwrap_or_default();
@@ -114,10 +123,9 @@ impl Outage {
         let request = ReadRequest { release: &release, state: &state, saved: &saved, taken };
         let mut readings = read_brokers(context, &request)?;
 
-        let mut health = HealthReport::default();
+        let mut health = None;
         if readings.evidence.healthy() {
-            let listed = context.tools.run(&helm::list(target));
-            match listed.and_then(|reply| helm::read_list(&reply)) {
+            match helm_records::fetch_latest(context, target) {
                 Ok(listed) => state.release = Existence::read(listed),
                 Err(error) => readings.failed.push(FailedRead::from_error(Read::HelmList, error)),
             }
@@ -125,14 +133,15 @@ impl Outage {
             let expected = &ExpectedHealth::of(&release);
             let secrets = &credentials::local_to_compare(context, profile)?.secrets;
             let query = HealthQuery { expected, target, names: &release.names, secrets };
-            health = query.ask_brokers(&context.tools, &mut state)?;
+            let report = health.insert(query.ask_brokers(&context.tools, &mut state)?);
             if readings.failed.is_empty() {
-                readings.failed.clone_from(&health.failed);
+                readings.failed.clone_from(&report.failed);
             }
         }
 
         let missing_secrets = fetch_missing_secrets(context, &release, &state)?;
         let rotation = state.secret.as_ref().and_then(UnfinishedRotation::of);
+        let discarded = discarded.map(|broker| release.names.pod_named(broker).to_owned());
         let mut outage = Self {
             release,
             state,
@@ -141,11 +150,12 @@ impl Outage {
             missing_secrets,
             rotation,
             health,
-            queues: ClusterQueues::default(),
+            queues: None,
+            discarded,
             saved,
         };
         outage.compare_given_up_with_fences();
-        Ok(outage)
+        outage.with_queues(context)
     }
 
     /// Corrects the record of the brokers that were given up, if the survivors contradict it.
@@ -187,6 +197,18 @@ impl Outage {
         }
     }
 
+    /// Goes back to the old brokers if `pod` is one that can be revived. Only one side may ever run,
+    /// so that gives up on all the others.
+    pub(crate) fn reviving(mut self, context: &Context, pod: Option<&str>) -> Result<Self> {
+        let revivable = self.revivable();
+        if !revivable.iter().any(|it| Some(it.as_str()) == pod) {
+            return Ok(self);
+        }
+
+        self.change_given_up(self.evidence().pods_where(|it| !revivable.contains(&it.pod)));
+        self.with_queues(context)
+    }
+
     /// The brokers that were given up and have since returned, if they now hold the only data within
     /// reach.
     pub(crate) fn revivable(&self) -> Vec<String> {
@@ -207,7 +229,7 @@ impl Outage {
     }
 
     /// Reassesses the outage with these pods as the ones that must never start.
-    pub(crate) fn change_given_up(&mut self, pods: Vec<String>) {
+    fn change_given_up(&mut self, pods: Vec<String>) {
         self.state.change_given_up(pods);
 
         let taken = self.evidence().taken;
@@ -227,46 +249,54 @@ impl Outage {
     ///
     /// # Errors
     /// See `read_unread_volumes`.
-    pub(crate) fn read_volumes(
-        &mut self,
+    pub(crate) fn with_volumes(
+        mut self,
         context: &Context,
         command: &'static str,
         is_optional: bool,
-    ) -> Result<()> {
-        if self.helper_pods {
-            let request = ReadRequest {
-                release: &self.release,
-                state: &self.state,
-                saved: &self.saved,
-                taken: self.readings.evidence.taken,
-            };
-            self.readings =
-                read_unread_volumes(context, &request, &self.readings, command, is_optional)?;
-            lease::refresh(context, &mut self.state)?;
+    ) -> Result<Self> {
+        if !self.helper_pods {
+            return Ok(self);
         }
-        Ok(())
+
+        let Evidence { taken, .. } = *self.evidence();
+        let request =
+            ReadRequest { release: &self.release, state: &self.state, saved: &self.saved, taken };
+        let readings =
+            read_unread_volumes(context, &request, &self.readings, command, is_optional)?;
+        lease::refresh(context, &mut self.state)?;
+
+        // The volumes may show that a running broker isn't part of the cluster.
+        let is_same = readings.evidence == self.readings.evidence;
+        self.readings = readings;
+        if is_same { Ok(self) } else { self.with_queues(context) }
+    }
+
+    /// Lists the queues on a broker that stays, if one is running.
+    fn with_queues(self, context: &Context) -> Result<Self> {
+        let leaving = self.recovery_in_progress().map(|note| note.details.lost).unwrap_or_default();
+        let stays = |pod| !leaving.contains(pod) && self.discarded.as_ref() != Some(pod);
+        let peer = self.evidence().nodes.iter().find(|node| node.runs && stays(&node.pod));
+
+        let queues = match peer.filter(|_| !self.is_over() || self.discarded.is_some()) {
+            Some(peer) => {
+                queues::read(&context.tools.run(&queues::list(&self.release.target, &peer.pod))?)
+                    .ok()
+            }
+            None => None,
+        };
+        Ok(Self { queues, ..self })
     }
 
     pub(crate) fn evidence(&self) -> &Evidence {
         &self.readings.evidence
     }
 
-    /// Lists the queues on a broker that stays, if one is running. The plans that can't do without
-    /// the list refuse an empty one.
-    ///
-    /// # Errors
-    /// kubectl can't be started.
-    pub(crate) fn read_queues(&mut self, context: &Context, request: Request<'_>) -> Result<()> {
-        let leaving = self.recovery_in_progress().map(|note| note.details.lost).unwrap_or_default();
-        let peer = self.evidence().nodes.iter().find(|node| {
-            node.runs && !leaving.contains(&node.pod) && request != Discard(&node.pod).into()
-        });
-
-        if let Some(peer) = peer {
-            let reply = context.tools.run(&queues::list(&self.release.target, &peer.pod))?;
-            self.queues = queues::read(&reply).unwrap_or_default();
-        }
-        Ok(())
+    /// Whether all brokers are serving, and no recovery has left anything behind.
+    pub(crate) fn is_over(&self) -> bool {
+        self.evidence().healthy()
+            && self.state.journal.recovery.is_none()
+            && !self.state.pods_held_back
     }
 
     /// Evaluates each strategy against the evidence. Rules out one that already failed, and any
@@ -404,7 +434,7 @@ impl Outage {
             is_powered_off: selected.is_powered_off,
             strategy: selected.strategy,
             details: &details,
-            queues: &self.queues,
+            queues: self.queues.as_ref(),
             force_boot_method,
             helper_pods: self.helper_pods,
             in_progress: in_progress.as_ref(),

@@ -40,7 +40,7 @@ pub fn replace(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
         return replace_given_up(recovery);
     }
 
-    let queues = input.queues;
+    let queues = recovery.require_queues("cannot replace the broker")?;
     let pod = input.details.lost.first().map_or("", String::as_str);
     let replacement = Replacement { recovery: &recovery, queues, pod };
     replacement.require_others_healthy()?;
@@ -70,10 +70,12 @@ pub fn replace(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
 
 /// The cluster has already forgotten these brokers, so only their volumes are in the way.
 fn replace_given_up(recovery: Recovery<'_>) -> Result<Plan, Failure> {
-    let RecoveryInput { release, state, queues, details, .. } = *recovery.input;
+    let RecoveryInput { release, state, details, .. } = *recovery.input;
     let lost = &details.lost;
     let pods = lost.join(", ");
-    recovery.require_forgotten()?;
+    let queues = recovery
+        .require_queues(&format!("cannot confirm that the cluster has forgotten {pods}"))?;
+    recovery.require_forgotten(&queues.brokers)?;
 
     let blocked = all_pods(&release.names, state)
         .into_iter()
@@ -129,23 +131,20 @@ fn replace_given_up(recovery: Recovery<'_>) -> Result<Plan, Failure> {
     Ok(plan)
 }
 
-impl Recovery<'_> {
+impl<'a> Recovery<'a> {
+    fn require_queues(&self, problem: &str) -> Result<&'a ClusterQueues, Failure> {
+        self.input.queues.ok_or_else(|| {
+            let name = &self.profile.name;
+            let message = format!("{problem}: no broker listed its members");
+            Failure::before_changes(ErrorKind::Mismatch, message)
+                .hint("run the same command again")
+                .hint(mqctl!["doctor", name].comment("if the brokers still don't respond"))
+        })
+    }
+
     /// The journal alone is no reason to delete a claim.
-    fn require_forgotten(&self) -> Result<(), Failure> {
-        let members = &self.input.queues.brokers;
-        let name = &self.profile.name;
-        let retry = mqctl!["recover", name, "--strategy", "replace"];
-
-        if members.is_empty() {
-            let message = format!(
-                "cannot confirm that the cluster has forgotten {}: no broker listed its members",
-                self.details.lost.join(", ")
-            );
-            return Err(Failure::before_changes(ErrorKind::Mismatch, message)
-                .hint(retry.comment("asks again"))
-                .hint(mqctl!["doctor", name].comment("if the brokers still don't respond")));
-        }
-
+    fn require_forgotten(&self, members: &[String]) -> Result<(), Failure> {
+        let retry = mqctl!["recover", self.profile.name, "--strategy", "replace"];
         let is_member = |pod: &&String| members.iter().any(|broker| pod_of(broker) == **pod);
         let Some(pod) = self.details.lost.iter().find(is_member) else { return Ok(()) };
 

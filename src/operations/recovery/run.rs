@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::deployed_chart::DeployedChart;
-use super::outage::Outage;
+use super::outage::{Outage, OutageQuery};
 use super::selection::SelectedStrategy;
 use super::start_first::ForceBootMethod;
 use super::{volume_reader, way_forward};
@@ -30,7 +30,7 @@ use crate::ui::output;
 /// Plans the recovery and runs it. `command` is the command that the user typed.
 pub(crate) fn run_recovery(
     context: &Context,
-    outage: &mut Outage,
+    mut outage: Outage,
     selected: &SelectedStrategy,
     command: &'static str,
 ) -> Result<ExitCode> {
@@ -40,11 +40,11 @@ pub(crate) fn run_recovery(
         credentials::check_against_cluster(local, &outage.release.profile, &mut outage.state)?
             .secrets;
 
-    let (chart, chart_warning) = fetch_chart(context, outage, selected, &secrets)?;
+    let (chart, chart_warning) = fetch_chart(context, &mut outage, selected, &secrets)?;
     let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
     let mut plan = outage
         .plan(selected, command, chart.as_ref(), timeout)
-        .map_err(|failure| way_forward::add_hints(context, outage, failure))?;
+        .map_err(|failure| way_forward::add_hints(context, &outage, failure))?;
     plan.warnings.extend(chart_warning);
     plan.begin_with(volume_reader::delete_leftovers(&plan.target, &outage.state));
     if plan.impact().is_destructive() {
@@ -63,7 +63,7 @@ pub(crate) fn run_recovery(
     }
 
     let outcome = context.run_plan(plan.with_secrets(&mut secrets))?;
-    remember_outcome(context, outage, selected, outcome);
+    remember_outcome(context, &outage, selected, outcome);
 
     let is_finished = outcome.is_done() || outcome == ExitCode::PartialFailure;
     if !is_finished && !context.globals.dry_run {
@@ -75,7 +75,9 @@ pub(crate) fn run_recovery(
 
 /// Abandons an interrupted recovery.
 pub(crate) fn abandon(context: &Context, name: Option<&str>) -> Result<ExitCode> {
-    let mut outage = Outage::read(context, name, true, &RECOVER_PERMISSIONS)?;
+    let query =
+        OutageQuery { name, helper_pods: true, permissions: &RECOVER_PERMISSIONS, discarded: None };
+    let outage = Outage::read(context, query)?;
     let Some(interrupted) = outage.recovery_in_progress() else { return Ok(ExitCode::Success) };
 
     // Only a survivor's fence may be left to show this.
@@ -83,9 +85,9 @@ pub(crate) fn abandon(context: &Context, name: Option<&str>) -> Result<ExitCode>
         return Err(outage.state.given_up_refusal(&outage.release.profile).into());
     }
 
-    outage.read_volumes(context, "abandon", true)?;
+    let outage = outage.with_volumes(context, "abandon", true)?;
     let selected = SelectedStrategy { abandons: true, ..interrupted.into() };
-    run_recovery(context, &mut outage, &selected, "abandon")
+    run_recovery(context, outage, &selected, "abandon")
 }
 
 /// Adds the Helm release to the state, and fails if Helm is changing it.

@@ -20,9 +20,9 @@ use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueName};
 use crate::text::plurals::{count, named};
 
 /// What happens to the queues without the `lost` pods, in one sentence per kind of loss.
-pub(crate) fn consequences(queues: &ClusterQueues, lost: &[String]) -> Vec<String> {
+pub(crate) fn consequences(queues: Option<&ClusterQueues>, lost: &[String]) -> Vec<String> {
     let pods = lost.join(", ");
-    if queues.brokers.is_empty() {
+    let Some(queues) = queues else {
         return vec![
             "mqctl can't list the queues until a survivor has booted".to_owned(),
             format!(
@@ -30,7 +30,7 @@ pub(crate) fn consequences(queues: &ClusterQueues, lost: &[String]) -> Vec<Strin
             ),
             "The others may lack their newest messages".to_owned(),
         ];
-    }
+    };
 
     let emptied = without_copies(queues, lost);
     let in_minority = |it: &&Queue| !it.is_majority(surviving(&it.members, lost));
@@ -105,7 +105,7 @@ impl Recovery<'_> {
             pod: self.first_pod().to_owned(),
             lost: lost.clone(),
             split: self.split(),
-            announced: (!queues.brokers.is_empty()).then(|| without_copies(queues, lost)),
+            announced: queues.map(|queues| without_copies(queues, lost)),
         };
 
         let detail = "moves all queues to the survivors";

@@ -24,7 +24,7 @@ pub(crate) fn finish(context: &Context, release: &Release) -> Result<ExitCode> {
     let mut state = fetch_release(context, release)?;
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
 
-    let installation = plan_installation(context, release, state, &credentials, false)?;
+    let installation = plan_installation(context, release, &state, &credentials, false)?;
     context.run_plan(installation.to_plan().with_secrets(&mut credentials.secrets))
 }
 
@@ -47,20 +47,28 @@ pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<Live
 pub(crate) fn plan_installation(
     context: &Context,
     release: &Release,
-    mut state: Live,
+    state: &Live,
     credentials: &ResolvedCredentials,
     replaces_release: bool,
 ) -> Result<DeployPlan> {
-    state.users = users::fetch(&context.tools, release, &state)?;
+    let mut users = users::fetch(&context.tools, release, state)?;
     // The import may reset the profile's `users` to old passwords, so rewrite all of them
     // afterward.
-    if let Some(report) = state.users.as_mut().and_then(|users| users.report.as_mut().ok()) {
+    if let Some(report) = users.as_mut().and_then(|users| users.report.as_mut().ok()) {
         report.existing.clear();
     }
 
     let opt_ins = OptIns { replaces_release, ..OptIns::default() };
     let install = Mode::Apply(DeployCommand::Install);
-    match prepare::plan_change(context, release, &state, credentials, install, opt_ins)? {
+    match prepare::plan_change(
+        context,
+        release,
+        state,
+        users.as_ref(),
+        credentials,
+        install,
+        opt_ins,
+    )? {
         PlannedChange::Change(installation) => Ok(*installation),
         // Without opt-ins, a missing prerequisite is refused before it gets here.
         PlannedChange::Prerequisite(plan) => {

@@ -182,6 +182,7 @@ fn planned(
     let release = &Release::new(profile.clone(), target());
     let preview = state.release.is_present().then(UpgradePreview::default);
     let request = &ChangeRequest {
+        users: None,
         release,
         state: &Live::new(release, state),
         now: jiff::Timestamp::UNIX_EPOCH,

@@ -130,7 +130,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     state.restores_khepri = Some(backup.manifest.newest().khepri);
     let replaces_release = old.release.is_present() || old.has_existing_data();
     let mut install =
-        reinstall::plan_installation(context, release, state, &credentials, replaces_release)?;
+        reinstall::plan_installation(context, release, &state, &credentials, replaces_release)?;
     install.outline.notes.lost_messages = lost_messages;
     install.outline.warnings.extend(links);
     let new_set = rendered_stateful_set(rendered.objects(), &release.names.stateful_set)

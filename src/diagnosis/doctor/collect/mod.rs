@@ -2,7 +2,6 @@
 //!
 //! A bundle records everything that goes through `context.tools` here.
 
-use std::mem::take;
 use std::sync::LazyLock;
 
 use anyhow::Result;
@@ -20,22 +19,23 @@ use crate::diagnosis::outage::evidence::read_brokers::{
 use crate::diagnosis::outage::evidence::{long_log, unread};
 use crate::diagnosis::symptoms;
 use crate::kube::kubectl;
+use crate::kube::objects;
 use crate::kube::objects::pod::{Pod, PodSpec};
-use crate::kube::objects::{self, Event};
 use crate::kube::read::Objects;
 use crate::kube::target::Target;
 use crate::live::applications::Addresses;
 use crate::live::boot_definitions::BootDefinitions;
 use crate::live::client_path::ClientPath;
-use crate::live::failed_read::{FailedRead, Read};
+use crate::live::failed_read::FailedRead;
+use crate::live::nodes;
+use crate::live::observe::events::EventScope;
+use crate::live::observe::readable::{Observation, Replies};
 use crate::live::observe::{StateQuery, fetch_volume_nodes};
 use crate::live::preview::render::render_chart;
 use crate::live::redactor::Redactor;
 use crate::live::references::{self, MissingReference, Planned};
-use crate::live::state::helm_records::{self, HelmRecords};
-use crate::live::state::{BrokerPod, ClusterState, Existence, PodState};
+use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::live::stored_revision;
-use crate::live::{journal, nodes};
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::log::Logs;
@@ -68,20 +68,18 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let Release { target, names, .. } = release;
 
     let query = StateQuery::new(release, &[]);
-    let FirstReplies { helm, objects: get, logs, probes, mut redactor, client_path, addresses } =
+    let FirstReplies { cluster, logs, probes, mut redactor, client_path, addresses } =
         run_first_calls(context, input, &query)?;
     let (logs, probes) = (&logs, &probes);
     context.stop_if_interrupted()?;
 
-    let (mut state, mut failed) = query.read_objects(&get)?;
-    journal::verify(&context.tools, release, &mut state)?;
+    let Observation { mut state, objects, records, mut failed } = query.parse(context, &cluster)?;
     if let Some(release) = &state.with_real_names(release) {
         return examine(context, &DoctorInput { release, secrets });
     }
 
     let release = &state.with_installed_version(release);
-    state.judge_lease(&context.tools, release, context.now());
-    failed.extend(add_helm_release(release, helm, &mut state));
+    failed.extend(records.chart.as_ref().and_then(|chart| chart.unread_services.clone()));
     silent_nodes::mark(&mut state.pods, &names.pods, probes);
     let logs = if state.lost_pods().is_empty() {
         logs
@@ -110,13 +108,14 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     add_log_files(context, target, &pods, &mut outputs.logs.current);
     outputs.logs = outputs.logs.map(|logs| redactor.redact(logs));
 
-    let (mut pods, mut events) = (take(&mut state.pods), take(&mut state.events));
-    symptoms::redact_messages(&mut pods, &mut events, |text| redactor.redact(text));
-    (state.pods, state.events) = (pods, events);
+    symptoms::redact_messages(&mut state.pods, state.events.as_mut_slice(), |text| {
+        redactor.redact(text)
+    });
 
     let now = Timestamp(context.now().as_second());
-    let answers = SnapshotInput { state, objects: get.visible(), outputs, now };
+    let answers = SnapshotInput { state, objects, outputs, now };
     let mut snapshot = Snapshot::new(answers, release, secrets);
+    snapshot.records = records;
     snapshot.applications.addresses = addresses;
     snapshot.add_failed_reads(&redactor.failed_reads());
     snapshot.add_failed_reads(&client_path.failed);
@@ -250,8 +249,7 @@ fn render_profile(
 }
 
 struct FirstReplies {
-    helm: Result<HelmRecords, FailedRead>,
-    objects: Objects,
+    cluster: Replies,
     /// One call reads the logs of all pods.
     logs: CommandOutput,
     /// One per pod.
@@ -284,72 +282,28 @@ fn run_first_calls(
     let grace_period = silent_nodes::GRACE_PERIOD;
 
     // The brokers take the longest to respond, which leaves time for everything else.
-    let read_objects = || {
-        let objects = context.tools.read(&query.get());
-        let redactor = Redactor::fetch(&context.tools, target, &pod_specs(&objects), [secrets]);
+    let read_release = || {
+        let cluster = query.read(context);
+        let redactor =
+            Redactor::fetch(&context.tools, target, &pod_specs(&cluster.objects), [secrets]);
         LazyLock::force(&MESSAGES);
-        (objects, redactor)
+        (cluster, redactor)
     };
-    let read_cluster = || {
-        let read_rest = || {
-            parallel::both(
-                || fetch_helm_release(context, release),
-                || ClientPath::fetch(context, target),
-            )
-        };
-        parallel::both(read_objects, read_rest)
-    };
-    let (((objects, redactor), (helm, (client_path, addresses))), replies) =
+    let read_cluster = || parallel::both(read_release, || ClientPath::fetch(context, target));
+    let (((cluster, redactor), (client_path, addresses)), replies) =
         parallel::both(read_cluster, || {
             context.tools.run_all_watching(&calls, secrets, grace_period, &mut give_up)
         });
 
     let mut probes = replies.into_iter().collect::<Result<Vec<_>>>()?;
     let logs = probes.remove(0);
-    Ok(FirstReplies { helm, objects, logs, probes, redactor, client_path, addresses })
+    Ok(FirstReplies { cluster, logs, probes, redactor, client_path, addresses })
 }
 
 fn pod_specs(objects: &Objects) -> Vec<PodSpec> {
     let found = objects.clone().visible();
     let pods = found.iter().filter(|object| objects::kind(object) == "Pod");
     pods.filter_map(|pod| Some(objects::read::<Pod>(pod).ok()?.spec)).collect()
-}
-
-/// Reads an external chart's Helm records, which contain everything `helm list` prints and also
-/// show whether Helm can use them. Only reads the latest revision for the built-in chart, or if
-/// Helm doesn't store its records in Secrets.
-fn fetch_helm_release(context: &Context, release: &Release) -> Result<HelmRecords, FailedRead> {
-    if helm_records::are_in_secrets(context)
-        && let Some(records) = helm_records::fetch(&context.tools, release)
-    {
-        return records.map_err(|reason| FailedRead::from_reason(Read::HelmRecords, &reason));
-    }
-
-    match helm_records::fetch_latest(context, &release.target) {
-        Ok(release) => Ok(HelmRecords { release, ..HelmRecords::default() }),
-        Err(error) => Err(FailedRead::from_error(Read::HelmList, error)),
-    }
-}
-
-/// Adds the Helm release to `state`, or returns why it could not be read.
-fn add_helm_release(
-    release: &Release,
-    records: Result<HelmRecords, FailedRead>,
-    state: &mut ClusterState,
-) -> Option<FailedRead> {
-    match records {
-        Ok(records) => {
-            state.release = Existence::read(records.release);
-            state.renamed_from = records.renamed_from;
-            state.unusable_record = records.unusable.into_iter().next();
-            if release.profile.discovered.is_some() {
-                state.chart_source = records.chart;
-            }
-            let unread_services = || state.chart_source.as_ref()?.unread_services.clone();
-            state.lost_release(&release.target).or_else(unread_services)
-        }
-        Err(failed) => Some(failed),
-    }
 }
 
 /// Reads what's only needed when pods aren't ready: previous container logs, pods at the start
@@ -398,20 +352,9 @@ fn fetch_unready_details(
     if needs_previous_logs && let Some(logs) = replies.next() {
         outputs.logs.previous = logs.stdout.to_string();
     }
-    if !needs_events {
-        return Ok(());
+    if needs_events {
+        outputs.failed.extend(state.fetch_events(&context.tools, target, EventScope::WithNodes)?);
     }
-
-    let events = context.tools.read(&kubectl::list_all(target, "events"));
-    let unknown = events.unknown().map(|(_, reason)| FailedRead::from_reason(Read::Events, reason));
-    outputs.failed.extend(unknown);
-    state.events = objects::read_all(&events.visible())?;
-
-    // Many users can only read their own namespace, so a denial doesn't count as a failed read.
-    let events = context.tools.read(&kubectl::list_node_events(target)).visible();
-    state
-        .events
-        .extend(objects::read_all::<Event>(&events)?.into_iter().filter(Event::is_about_node));
     Ok(())
 }
 

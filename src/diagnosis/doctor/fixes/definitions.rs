@@ -34,7 +34,7 @@ pub(crate) fn remove_connection_limit(snapshot: &Snapshot, file: &BootDefinition
 
 /// The `cloudpirates` chart has a value for each section of the file.
 fn place(snapshot: &Snapshot, file: &BootDefinitions, section: &str) -> String {
-    match &snapshot.cluster.chart_source {
+    match &snapshot.records.chart {
         Some(source) if file.is_from_helm && source.has_value("definitions.enabled") => {
             let path = [&source.prefix[..], &["definitions".to_owned(), section.to_owned()]];
             format!("the value `{}`", path.concat().join("."))

@@ -205,7 +205,7 @@ fn configuration_texts(snapshot: &Snapshot) -> Vec<ConfText> {
 
 /// Describes the changes as values for a known chart, and otherwise as object fields.
 fn describe(snapshot: &Snapshot, changes: &[Change]) -> String {
-    let source = snapshot.cluster.chart_source.as_ref();
+    let source = snapshot.records.chart.as_ref();
     let uses_values = git(snapshot).is_some() || !matches!(Owner::of(snapshot), Owner::Objects);
     let family = if uses_values {
         source.and_then(ChartSource::family).or_else(|| snapshot.profile.unmanaged()?.family())

@@ -98,7 +98,7 @@ pub(super) fn manual_upgrade(how: &str) -> Fix {
 
 /// Builds a Helm command that applies the release, overriding any fields set with kubectl.
 pub(super) fn call(snapshot: &Snapshot, words: &[&str]) -> Command {
-    let source = snapshot.cluster.chart_source.as_ref();
+    let source = snapshot.records.chart.as_ref();
     let can_conflict = source.is_some_and(|source| source.applies_server_side);
     snapshot.target.helm(words).args(can_conflict.then_some("--force-conflicts"))
 }
@@ -129,7 +129,7 @@ pub(super) fn configuration_path(
 }
 
 fn values_for(snapshot: &Snapshot, family: ChartFamily, change: &Change) -> Option<Value> {
-    let source = snapshot.cluster.chart_source.as_ref();
+    let source = snapshot.records.chart.as_ref();
     let has_value = |path| source.is_some_and(|source| source.has_value(path));
 
     let mut values = json!({});

@@ -390,7 +390,7 @@ fn remove_variable(case: &Case<'_>) -> Option<Fix> {
     let Case { snapshot, broker, found } = *case;
     let name = found.group("key");
     let is_in_template = broker.container.env.iter().any(|variable| variable.name == name);
-    let is_rendered = snapshot.cluster.chart_source.is_some() || snapshot.target.has_operator;
+    let is_rendered = snapshot.records.chart.is_some() || snapshot.target.has_operator;
     if !is_in_template || is_rendered || snapshot.profile.unmanaged().is_none() {
         return None;
     }

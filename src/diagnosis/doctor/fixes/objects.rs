@@ -426,7 +426,7 @@ pub(super) fn object(snapshot: &Snapshot) -> String {
 }
 
 fn reminder(snapshot: &Snapshot) -> String {
-    match (&snapshot.profile.discovered, &snapshot.cluster.chart_source) {
+    match (&snapshot.profile.discovered, &snapshot.records.chart) {
         (None, _) => "the chart has no value for this, so the next upgrade may undo it".to_owned(),
         (_, Some(source)) if source.regenerates_secrets => {
             "don't use `helm upgrade`: this chart would generate a new password and Erlang cookie"

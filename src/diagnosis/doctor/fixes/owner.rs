@@ -29,8 +29,8 @@ impl<'a> Owner<'a> {
         }
 
         let source = snapshot
-            .cluster
-            .chart_source
+            .records
+            .chart
             .as_ref()
             .filter(|source| !source.regenerates_secrets && source.reuse_concern.is_none());
         match source.and_then(|source| Some((source, source.family()?))) {
@@ -43,7 +43,7 @@ impl<'a> Owner<'a> {
 /// Whether someone added brokers with kubectl. Any upgrade or rollback would remove them.
 pub(crate) fn is_scaled_up(snapshot: &Snapshot) -> bool {
     let rendered = match snapshot.profile.discovered {
-        Some(_) => snapshot.cluster.chart_source.as_ref().and_then(|it| it.workload.replicas),
+        Some(_) => snapshot.records.chart.as_ref().and_then(|it| it.workload.replicas),
         None => Some(snapshot.profile.replicas),
     };
     let live = snapshot.cluster.stateful_set.as_ref();
@@ -58,7 +58,7 @@ pub(super) fn may_have_outgrown_record(snapshot: &Snapshot) -> bool {
         return false;
     }
 
-    let source = snapshot.cluster.chart_source.as_ref();
+    let source = snapshot.records.chart.as_ref();
     source.is_none_or(|it| !snapshot.can_return_to(&it.workload))
 }
 

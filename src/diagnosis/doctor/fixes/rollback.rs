@@ -48,7 +48,7 @@ pub(crate) fn to_revision(snapshot: &Snapshot, revision: u32) -> Result<Fix, Str
     if is_scaled_up(snapshot) {
         return Err("a rollback would remove the brokers that were added by hand".to_owned());
     }
-    if snapshot.cluster.chart_source.as_ref().is_some_and(|source| !source.prefix.is_empty()) {
+    if snapshot.records.chart.as_ref().is_some_and(|source| !source.prefix.is_empty()) {
         return Err("a rollback would also revert the parent chart's applications".to_owned());
     }
     Ok(helm::roll_back(snapshot, revision, true).then(replace_pods(snapshot, true)))
@@ -158,7 +158,7 @@ fn objection(snapshot: &Snapshot, fix: &Fix) -> Option<String> {
 
 /// Returns a fix that reverts a failed RabbitMQ upgrade.
 pub(crate) fn previous_version(snapshot: &Snapshot, failed: &BrokerSnapshot) -> Fix {
-    let source = snapshot.cluster.chart_source.as_ref();
+    let source = snapshot.records.chart.as_ref();
     // Brokers that are still running are a better guide to the previous version than Helm's
     // history.
     let running: Vec<&str> = snapshot.running().filter_map(|broker| broker.pod.tag()).collect();

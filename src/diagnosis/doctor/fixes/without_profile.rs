@@ -38,7 +38,7 @@ pub(crate) fn adapt(snapshot: &Snapshot, finding: &mut Finding) {
         finding.fix = dispatch::reapply(snapshot);
     } else if finding.fix.runs_any(&NEED_PROFILE) {
         let has_known_chart =
-            snapshot.cluster.chart_source.as_ref().is_some_and(|it| it.family().is_some());
+            snapshot.records.chart.as_ref().is_some_and(|it| it.family().is_some());
         finding.fix = if live.is_managed || has_known_chart {
             Fix::operation(mqctl!["init", live.release]).then(finding.fix.clone())
         } else {

@@ -26,7 +26,7 @@ const MAX_OPERATION: u64 = 600;
 pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
     let release = snapshot.cluster.release.get()?;
     // A record that Helm can't read has to be repaired first, and gets its own finding.
-    if !release.pending() || snapshot.cluster.unusable_record.is_some() {
+    if !release.pending() || !snapshot.records.unusable.is_empty() {
         return None;
     }
 
@@ -89,7 +89,7 @@ pub(super) fn failed(snapshot: &Snapshot) -> Option<Finding> {
 /// whose definition was deleted.
 /// Source: Helm documentation, Deprecated Kubernetes APIs; seen with helm 3 and 4.
 pub(super) fn record_api(snapshot: &Snapshot) -> Option<Finding> {
-    let unusable = snapshot.cluster.unusable_record.as_ref()?;
+    let unusable = snapshot.records.unusable.first()?;
     let removed = unusable.removed.first()?;
     let revision = unusable.revision;
     // After a failed uninstall or an interrupted Helm operation, every later command fails, even

@@ -338,7 +338,7 @@ fn add_unknown_refusals(
 /// One finding for each known message in the recent events of a broker's node.
 pub(super) fn node_events(snapshot: &Snapshot) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
-    for event in snapshot.cluster.events.iter().filter(|event| event.is_about_node()) {
+    for event in snapshot.cluster.known_events().iter().filter(|event| event.is_about_node()) {
         let node = &event.involved_object.name;
         let brokers = snapshot.brokers_where(|broker| broker.pod.node.as_ref() == Some(node));
         let (Some(broker), Some(age)) = (brokers.first(), snapshot.age(event.time())) else {

@@ -120,7 +120,9 @@ fn fails_after_boot(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
         broker.logs.current.lines().rfind(|line| line.contains("Server startup complete"));
     completed.and_then(stamp::time).is_some_and(|booted| {
         let since = booted.plus(MARGIN).to_string();
-        ProbeKind::Readiness.last_output(&snapshot.cluster.events, broker.name(), &since).is_some()
+        ProbeKind::Readiness
+            .last_output(snapshot.cluster.known_events(), broker.name(), &since)
+            .is_some()
     })
 }
 

@@ -34,6 +34,7 @@ use crate::live::failed_read::FailedRead;
 use crate::live::journal::recovery::RecoveryInProgress;
 use crate::live::nodes::Eviction;
 use crate::live::references::MissingReference;
+use crate::live::state::helm_records::HelmRecords;
 use crate::live::state::{BrokerPod, ClusterState, Existence, PodState, VolumeClaim};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
@@ -81,6 +82,8 @@ pub struct Snapshot {
     /// The target to use in suggested commands.
     pub target: Target,
     pub cluster: ClusterState,
+    /// Empty while `cluster.release` is unknown.
+    pub(crate) records: HelmRecords,
     /// The StatefulSet as Kubernetes returns it; null if it does not exist. Prefer the typed
     /// `cluster.stateful_set`.
     pub raw_set: Value,
@@ -209,6 +212,7 @@ impl Snapshot {
             services: services.cloned().collect(),
             evidence: Evidence::assess(now, evidence),
             applications: applications(&brokers, now),
+            records: HelmRecords::default(),
             evictions: Vec::new(),
             missing_references: Vec::new(),
             storage_classes: Vec::new(),
@@ -261,7 +265,7 @@ impl Snapshot {
 
     pub(crate) fn observed<'a>(&'a self, broker: &'a BrokerSnapshot) -> Observed<'a> {
         let BrokerSnapshot { pod, untrusted_logs: logs, .. } = broker;
-        Observed { target: &self.target, pod, logs, events: &self.cluster.events }
+        Observed { target: &self.target, pod, logs, events: self.cluster.known_events() }
     }
 
     pub fn missing(&self) -> impl Iterator<Item = &BrokerSnapshot> {
@@ -352,7 +356,7 @@ impl Snapshot {
     /// a secret that has been truncated or taken out of context may no longer be recognizable.
     pub(crate) fn redact(&mut self, mut redact: impl FnMut(&str) -> String) {
         let pods = self.brokers.iter_mut().map(|broker| &mut broker.pod);
-        symptoms::redact_messages(pods, &mut self.cluster.events, &mut redact);
+        symptoms::redact_messages(pods, self.cluster.events.as_mut_slice(), &mut redact);
 
         let mut texts = Vec::new();
         for broker in &mut self.brokers {
@@ -421,7 +425,7 @@ impl BrokerSnapshot {
         cluster: &ClusterState,
         saved: &SavedReadings,
     ) -> Self {
-        let events = &cluster.events;
+        let events = cluster.known_events();
         let pod = &reading.pod.object;
         let status = pod.status.container(&names.container);
 

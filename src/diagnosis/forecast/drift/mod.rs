@@ -13,7 +13,8 @@ use crate::ui::page::Page;
 
 pub use difference::{Difference, DriftKind, Remedy};
 pub(crate) use objects::{
-    claims_to_move, replicas, requests_size, storage, storage_class, template_size, username,
+    claims_to_move, edited_config_map, replicas, requests_size, storage, storage_class,
+    template_size, username,
 };
 pub(crate) use settings::{awaiting_restart, is_missing_settings};
 

@@ -32,7 +32,6 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
 
     let mut differences: Vec<Difference> = single.into_iter().flatten().collect();
     differences.extend(services(input));
-    differences.extend(input.state.edited_config_maps.iter().map(|name| config_map(input, name)));
     differences.extend(capacities(input));
     differences.extend(exposure::addresses(input));
     differences
@@ -431,12 +430,12 @@ fn secret(input: &DriftInput<'_>) -> Option<Difference> {
     Some(missing_object(input, DriftKind::Secret, "Secret", &input.release.names.secret))
 }
 
-fn config_map(input: &DriftInput<'_>, name: &str) -> Difference {
+pub(crate) fn edited_config_map(profile: &Profile, name: &str) -> Difference {
     Difference::new(
         DriftKind::Field,
         format!("ConfigMap/{name}"),
         format!("ConfigMap {name} was changed outside Helm"),
-        Remedy::helm_upgrade(input.profile()),
+        Remedy::helm_upgrade(profile),
     )
 }
 

@@ -204,7 +204,7 @@ pub(crate) fn all_pods(names: &ResourceNames, state: &ClusterState) -> Vec<Broke
     for name in &names.pods {
         let existing = state.pods.iter().find(|pod| pod.name == *name);
         pods.push(existing.cloned().unwrap_or_else(|| {
-            let rejection = pod_rejection(&state.events, name).map(PodState::Rejected);
+            let rejection = pod_rejection(state.known_events(), name).map(PodState::Rejected);
             BrokerPod { state: rejection.unwrap_or_default(), ..BrokerPod::missing(name) }
         }));
     }

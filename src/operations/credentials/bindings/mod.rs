@@ -16,6 +16,7 @@ use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::tools::Tools;
 use crate::live::credentials::binding_secret::BindingSecret;
+use crate::live::credentials::users::UserState;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::users::{Binding, Passwords};
@@ -37,9 +38,13 @@ impl Bindings<'_> {
     ///
     /// # Errors
     /// A Secret belongs to someone else, or mqctl can't write it.
-    pub(crate) fn update_all(&self, issues_certificate: bool) -> Result<Vec<Step>> {
+    pub(crate) fn update_all(
+        &self,
+        users: Option<&UserState>,
+        issues_certificate: bool,
+    ) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
-        if let Some(users) = &self.state.users {
+        if let Some(users) = users {
             let Some(passwords) = &users.passwords else { return Ok(steps) };
             steps = self.write_all(passwords, issues_certificate)?;
         }

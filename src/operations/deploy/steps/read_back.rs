@@ -39,7 +39,7 @@ pub(crate) struct Omissions {
 impl TaskOutput for Omissions {}
 
 pub(crate) fn step(change: &ReleaseChange<'_>, mut omissions: Omissions) -> Step {
-    if let Some(UserState { passwords: None, report: Err(reason), .. }) = &change.state.users {
+    if let Some(UserState { passwords: None, report: Err(reason), .. }) = change.users {
         omissions.skipped.push(reason.clone());
     }
     let has_unseen_users =

@@ -31,7 +31,7 @@ use crate::text::plurals::count;
 /// The steps that store the generated passwords, and then write the users.
 pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
     let ChangeRequest { release, state, .. } = *change.request;
-    let Some(UserState { passwords: Some(passwords), generated, report }) = &state.users else {
+    let Some(UserState { passwords: Some(passwords), generated, report }) = change.users else {
         return Ok(Vec::new());
     };
 
@@ -139,7 +139,7 @@ pub(crate) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
 }
 
 pub(crate) fn warning(change: &ReleaseChange<'_>) -> Option<Text> {
-    let warning = match &change.state.users {
+    let warning = match change.users {
         None if change.statuses().next().is_some() => return None,
         None => {
             let reason =

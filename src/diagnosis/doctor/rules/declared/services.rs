@@ -10,7 +10,7 @@ use crate::text::printable::one_line;
 /// Cause: its Service was deleted. Without a profile, only Helm's record shows that it ever existed.
 /// Source: Kubernetes documentation, "DNS for Services and Pods".
 pub(crate) fn deleted(snapshot: &Snapshot) -> Option<Finding> {
-    let names = &snapshot.cluster.chart_source.as_ref()?.deleted_services;
+    let names = &snapshot.records.chart.as_ref()?.deleted_services;
     let is_reported = snapshot.problems.iter().any(|it| it.code == ErrorCode::NoEndpoints);
     if names.is_empty() || is_reported {
         return None;
