@@ -59,6 +59,12 @@ impl BootDefinitions {
         (files.into_iter().filter_map(Self::parse).collect(), failed)
     }
 
+    /// Returns `None` if the text isn't a definitions file.
+    pub(crate) fn users_in(text: &str) -> Option<Vec<String>> {
+        let Content { users, .. } = serde_json::from_str(text).ok()?;
+        Some(users.into_iter().map(|user| user.name).collect())
+    }
+
     fn parse(file: MountedFile) -> Option<Self> {
         let Content { users, parameters } = serde_json::from_str(&file.text).ok()?;
 

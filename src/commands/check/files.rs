@@ -50,7 +50,10 @@ pub(super) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     if let Ok(profile) = &check.profile {
         let target = profile.target(None, profile.context.clone(), None);
         let release = Release::new(profile.clone(), target);
-        check.rendering = RenderingCheck::run(context, &release, &ClusterState::default())?;
+        let no_secrets = SecretStore::default();
+        let secrets = check.secrets.as_ref().unwrap_or(&no_secrets);
+        check.rendering =
+            RenderingCheck::run(context, &release, &ClusterState::default(), secrets)?;
     }
     context.stop_if_interrupted()?;
     let failure = check.failure();

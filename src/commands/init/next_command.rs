@@ -58,7 +58,7 @@ impl NextCommand<'_> {
     /// # Errors
     /// The chart rejects the profile.
     pub(super) fn check_objects(&self, state: &ClusterState, plan: &mut Plan) -> Result<()> {
-        let check = RenderingCheck::run(self.context, self.release, state)?;
+        let check = RenderingCheck::run(self.context, self.release, state, self.secrets)?;
 
         // A chart may choke on a reference that stands in for a secret.
         if let Some(reason) = check.rejection()

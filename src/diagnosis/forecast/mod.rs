@@ -7,6 +7,7 @@ pub(crate) mod data_in_pods;
 pub(crate) mod dead_values;
 pub mod drift;
 pub(crate) mod edited_chart;
+pub(crate) mod first_user;
 pub(crate) mod frozen_image;
 pub mod lint;
 pub(crate) mod ports;

@@ -26,7 +26,7 @@ use crate::definitions::{Definitions, DefinitionsFile};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::drift::edited_config_map;
 use crate::diagnosis::forecast::drift::{Difference, DriftInput, exposure};
-use crate::diagnosis::forecast::{dead_values, lint};
+use crate::diagnosis::forecast::{dead_values, first_user, lint};
 use crate::engine::deploy::gate;
 use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
@@ -495,17 +495,18 @@ fn require_new_objects_accepted(
 }
 
 fn find_risks(request: &ChangeRequest<'_>, preview: &ChangePreview) -> Vec<Finding> {
-    let ChangeRequest { release, state, .. } = *request;
+    let ChangeRequest { release, state, credentials, .. } = *request;
     let profile = &release.profile;
 
     // Without values, the built-in chart has no risks to report.
     let is_default_installation =
         profile.uses_embedded_chart() && profile.values.is_empty() && state.release.is_missing();
-    let risks = if is_default_installation {
+    let mut risks = if is_default_installation {
         Vec::new()
     } else {
         lint::of_release(release, &preview.objects, preview.next.uses_khepri(state))
     };
+    risks.extend(first_user::left_out(profile, state, &preview.objects, &credentials.secrets));
     lint::for_live_cluster(risks, state, release)
 }
 

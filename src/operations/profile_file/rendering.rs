@@ -4,13 +4,14 @@ use anyhow::Result;
 
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::forecast::lint;
 use crate::diagnosis::forecast::ports::{self, ClosedPort};
+use crate::diagnosis::forecast::{first_user, lint};
 use crate::error::Failure;
 use crate::live::preview::profile_objects::{ObjectSource, render_objects};
 use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
+use crate::system::secret::SecretStore;
 use crate::text::Text;
 use crate::text::printable::one_line;
 
@@ -26,7 +27,12 @@ pub(crate) struct RenderingCheck {
 }
 
 impl RenderingCheck {
-    pub(crate) fn run(context: &Context, release: &Release, state: &ClusterState) -> Result<Self> {
+    pub(crate) fn run(
+        context: &Context,
+        release: &Release,
+        state: &ClusterState,
+        secrets: &SecretStore,
+    ) -> Result<Self> {
         let profile = &release.profile;
 
         // Without values or exposed ports, the built-in chart has nothing to report.
@@ -43,11 +49,13 @@ impl RenderingCheck {
             ObjectSource::Unreached(why) | ObjectSource::Refused(why) => (Vec::new(), Some(why)),
         };
 
-        let risks = if objects.is_empty() {
+        let mut risks = if objects.is_empty() {
             Vec::from_iter(lint::images::of_image(&profile.image))
         } else {
             lint::of_profile(release, &objects)
         };
+        risks.extend(first_user::left_out(profile, state, &objects, secrets));
+
         let revision = RenderedRelease::new(objects);
         let refusal = ClosedPort::refusal(&ClosedPort::predict(release, &revision), profile);
         let unreachable = ports::of_chart(release, &revision);

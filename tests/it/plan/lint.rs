@@ -13,7 +13,7 @@ use crate::fixtures::charts::{
     before_external_install, external_release, rendered_manifest, rendered_revision,
     use_external_chart,
 };
-use crate::harness::world::{PROFILE, World};
+use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 /// Returns the rendered objects.
 pub fn objects(family: &str) -> Vec<Value> {
@@ -323,6 +323,36 @@ fn publishes_unready_pods_before_helm_starts_them_in_parallel() {
     assert_eq!(calls[helm].input()["podManagementPolicy"], "Parallel", "{run}");
     let published = r#""publishNotReadyAddresses":true"#;
     assert!(calls[..helm].iter().any(|call| call.stdin.contains(published)), "{run}");
+}
+
+#[test]
+fn warns_if_the_definitions_leave_out_the_user() {
+    let with_user = |name: &str| json!({"users": [{"name": name}]}).to_string();
+
+    for (setting, file, is_left_out) in [
+        ("load_definitions = /app/boot.json", with_user("shop"), true),
+        ("definitions.local.path = /app/boot.json", "(mqctl-secret boot)".to_owned(), true),
+        ("load_definitions = /app/boot.json", with_user("user"), false),
+        ("load_definitions = /app/boot.json", with_user("{{ .Values.auth.username }}"), false),
+        ("load_definitions = /app/not-rendered.json", with_user("shop"), false),
+    ] {
+        let data = json!({"zz.conf": setting, "boot.json": file});
+        let map = json!({"kind": "ConfigMap", "metadata": {"name": "boot"}, "data": data});
+        let mut next = rendered_revision("bitnami");
+        let manifest = format!("{}\n---\n{map}\n", rendered_manifest("bitnami"));
+        next["manifest"] = json!(manifest);
+
+        let world = World::with_secrets();
+        use_external_chart(&world, "bitnami", "");
+        world.respond("helm template *", 0, &manifest, "");
+        world.object("next", &next);
+        let stored = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
+        let values = json!({"boot": with_user("shop")});
+        world.write(SECRETS_FILE, &format!("{stored}values: {values}\n"));
+
+        let page = world.run(&["plan", "prodmq"]).assert_exit(0).output();
+        assert_eq!(page.contains("`user` won't exist"), is_left_out, "{setting} {file}: {page}");
+    }
 }
 
 #[test]
