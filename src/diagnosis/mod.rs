@@ -7,6 +7,7 @@
 //! - `health`: are clients being served?
 //! - `symptoms`: what would kubectl show about a failing pod?
 //! - `catalog`: what does this message mean?
+//! - `lookup`: does this name exist, and if not, which ones do?
 //! - `finding`: a problem, its fix and the fix's risk, as plain data
 
 pub mod catalog;
@@ -14,5 +15,6 @@ pub mod doctor;
 pub mod finding;
 pub mod forecast;
 pub mod health;
+mod lookup;
 pub mod outage;
 pub mod symptoms;

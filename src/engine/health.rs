@@ -28,8 +28,9 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 
 /// The problems that keep clients from using the brokers that are up. A missing broker causes most
 /// of the others.
-const LOCKS_CLIENTS_OUT: [ErrorCode; 4] = [
+const LOCKS_CLIENTS_OUT: [ErrorCode; 5] = [
     ErrorCode::CredMismatch,
+    ErrorCode::MissingUser,
     ErrorCode::Listener,
     ErrorCode::MetadataStore,
     ErrorCode::NoEndpoints,

@@ -19,6 +19,11 @@ impl BrokerStatus {
             && self.external_login().is_none()
     }
 
+    /// Whether the broker said that the user doesn't exist, so no password would do.
+    pub(crate) fn lacks_user(&self) -> bool {
+        self.accounts.as_ref().is_some_and(|accounts| !accounts.declared.exists)
+    }
+
     /// Returns the authentication backends if they don't include the internal one, in which case
     /// logins can't be tested.
     pub fn external_login(&self) -> Option<String> {

@@ -75,6 +75,7 @@ pub enum Detail {
     OrphanedQueues,
     Listeners,
     Accounts,
+    Names,
     DeclaredPlugins,
 }
 
@@ -266,10 +267,14 @@ pub struct BrokerStatus {
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub listeners: Option<setup::Listeners>,
-    /// Only with [`Detail::Accounts`], or if `users` is empty.
+    /// Only with [`Detail::Accounts`], or if the login failed or `users` is empty.
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub accounts: Option<setup::Accounts>,
+    /// Only with [`Detail::Names`], or for the same reasons as `accounts`.
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    pub names: Option<setup::Names>,
     /// Only with [`Detail::DeclaredPlugins`].
     #[serde(skip_serializing)]
     #[schemars(skip)]

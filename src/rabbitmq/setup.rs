@@ -8,7 +8,6 @@ pub struct Listeners {
     pub open: Vec<Listener>,
     /// The value of `management.path_prefix`, or an empty string.
     pub path_prefix: String,
-    pub has_certificate: bool,
     /// The value of `ssl_options.cacertfile`.
     pub authority_file: Option<String>,
     /// The AMQP listeners expect every connection to begin with a PROXY protocol header.
@@ -42,6 +41,17 @@ pub struct Accounts {
     pub vhost: Option<String>,
     /// The broker imports definitions when it boots.
     pub imports_definitions: bool,
+}
+
+/// Everything of each kind that a broker has. A list is `None` unless it's known to be complete.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Names {
+    pub users: Option<Vec<String>>,
+    pub vhosts: Option<Vec<String>>,
+    pub exchange_types: Option<Vec<String>>,
+    /// Includes those that aren't enabled.
+    pub plugins: Option<Vec<String>>,
 }
 
 /// The user that the profile, the pod's environment or `default_user` names.

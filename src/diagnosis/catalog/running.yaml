@@ -427,7 +427,7 @@
   origin: client
   explained_by: [EXCHANGE-TYPE]
   patterns:
-    - '(unknown|invalid) exchange type '''
+    - '(unknown|invalid) exchange type ''(?<type>[^'']*)'
   fix: if the type is spelled correctly, enable the plugin for this exchange type
   risk: none
   source: seen with RabbitMQ 4.2.5
@@ -541,7 +541,7 @@
   code: CLIENT-REFUSED
   origin: client
   patterns:
-    - vhost \S+ not found
+    - vhost (?<vhost>\S+) not found
   fix: correct the URL (`/` is written as `%2F`), or create the virtual host and give the user permissions in it (in a profile, under `users`)
   risk: none
   source: seen with RabbitMQ 4.2.5

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ExpectedHealth, Health};
+use super::{ExpectedHealth, Health, missing_user};
 use crate::diagnosis::finding::{Finding, Fix, Risk, pods_do};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
@@ -54,17 +54,18 @@ impl ExpectedHealth {
             problems.push(problem(code, alarm::describe(term)).subjects(broker));
         }
 
-        if answer.login == Some(false) && answer.external_login().is_none() && !self.any_password {
-            let title = format!(
-                "`{pod}` rejected the login for `{}`: its volume was created with a \
-                 different password",
-                self.username
-            );
-            let fix = Fix::manual("put the volumes' original password in the secrets file");
-            problems.push(problem(ErrorCode::CredMismatch, title).fix(fix));
-        } else if answer.accounts.as_ref().is_some_and(|accounts| accounts.count == 0) {
+        // A broker without users may have lost its metadata, which only `doctor` can tell.
+        if answer.accounts.as_ref().is_some_and(|accounts| accounts.count == 0) {
             let title = format!("`{pod}` has no users, so nobody can log in");
             problems.push(problem(ErrorCode::MissingUser, title));
+        } else if answer.login == Some(false)
+            && answer.external_login().is_none()
+            && !self.any_password
+        {
+            let title = format!("`{pod}` rejected the password for `{}`", self.username);
+            let missing =
+                missing_user(&self.profile, true, pod, answer).filter(|_| answer.lacks_user());
+            problems.push(missing.unwrap_or_else(|| problem(ErrorCode::CredMismatch, title)));
         }
         problems
     }

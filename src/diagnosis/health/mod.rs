@@ -16,12 +16,14 @@ use crate::system::secret::SecretStore;
 
 pub(crate) use brokers::{closed_vhosts, unused_database};
 pub(crate) use cluster::frozen;
+pub(crate) use login::missing_user;
 
 mod brokers;
 pub(crate) mod checkup;
 mod cluster;
 pub(crate) mod fetch;
 pub(super) mod journal;
+mod login;
 mod objects;
 pub mod queue_faults;
 pub(crate) mod queue_summary;
@@ -138,7 +140,9 @@ impl<'a> Health<'a> {
 /// The error for a command that this problem blocks. Its kind is `Mismatch` if waiting won't help.
 pub(crate) fn to_failure(problem: &Finding) -> Failure {
     let kind = match problem.code {
-        ErrorCode::CredMismatch | ErrorCode::OtherData => ErrorKind::Mismatch,
+        ErrorCode::CredMismatch | ErrorCode::MissingUser | ErrorCode::OtherData => {
+            ErrorKind::Mismatch
+        }
         _ => ErrorKind::Failed,
     };
 

@@ -649,6 +649,15 @@ pub(crate) fn check_against_brokers(
         return Ok(());
     }
 
+    if wrong == [SecretKind::Password] && answers.iter().all(|(_, answer)| answer.lacks_user()) {
+        let message =
+            format!("the configured user `{}` doesn't exist", profile.credentials.username);
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint(mqctl!["doctor", profile.name].comment("prints the commands that create it"))
+            .code(ErrorCode::MissingUser)
+            .into());
+    }
+
     let differ = if wrong.len() == 1 { "differs" } else { "differ" };
     let message = format!(
         "the {} for `{}` {differ} from what the brokers use\n{}",

@@ -1,7 +1,7 @@
 %% What a broker was told to set up, and what it has. `doctor` compares the two.
 -module(mqctl_setup).
 
--export([listeners/0, accounts/1, declared_plugins/0]).
+-export([listeners/0, accounts/1, names/0, declared_plugins/0]).
 
 
 -spec listeners() -> map().
@@ -19,7 +19,6 @@ listeners() ->
       open => [ #{port => Port, protocol => proplists:get_value(Port, Protocols, null)}
                 || Port <- Ports, is_integer(Port) ],
       pathPrefix => text(application:get_env(rabbitmq_management, path_prefix, "")),
-      hasCertificate => lists:keymember(certfile, 1, Tls),
       authorityFile => hd([ text(File) || {cacertfile, File} <- Tls ] ++ [null]),
       requiresProxyProtocol => application:get_env(rabbit, proxy_protocol, false),
       streamRedirect => stream_redirect(whereis(rabbit_stream_sup))
@@ -39,10 +38,18 @@ plain_stream_address(Port) -> #{host => text(rabbit_stream:host()), port => Port
 %% Returns `null` if another backend can supply users or permissions.
 -spec accounts(binary()) -> map() | null.
 accounts(Username) ->
-    case lists:usort(application:get_env(rabbit, auth_backends, [])) of
-        [rabbit_auth_backend_internal] -> internal_accounts(declared_user(Username));
-        _ -> null
+    case has_only_internal_users() of
+        true -> internal_accounts(declared_user(Username));
+        false -> null
     end.
+
+
+has_only_internal_users() ->
+    lists:usort(application:get_env(rabbit, auth_backends, [])) =:= [rabbit_auth_backend_internal].
+
+
+users() ->
+    [ proplists:get_value(user, Row) || Row <- rabbit_auth_backend_internal:list_users() ].
 
 
 %% mqctl assumes `guest` if it can't read the Secret. The setting may be encrypted.
@@ -54,7 +61,7 @@ declared_user(Username) ->
 
 
 internal_accounts(Declared) ->
-    Users = [ proplists:get_value(user, Row) || Row <- rabbit_auth_backend_internal:list_users() ],
+    Users = users(),
     Exists = lists:member(Declared, Users),
     Vhosts = lists:sort(rabbit_vhost:list_names()),
     Default = application:get_env(rabbit, default_vhost, <<"/">>),
@@ -83,6 +90,28 @@ imports_definitions() ->
               || Application <- [rabbit, rabbitmq_management] ],
     Files =/= [none, none] orelse
     lists:keymember(import_backend, 1, application:get_env(rabbit, definitions, [])).
+
+
+%% Each list is complete or `null`, because a name that isn't in it is reported as missing.
+-spec names() -> map().
+names() ->
+    Types = [ atom_to_list(Type) || {Type, _} <- rabbit_registry:lookup_all(exchange) ],
+
+    %% A plugin is stored as NAME-VERSION or NAME-VERSION.ez. `rabbit_plugins:list` would open each.
+    Plugins = [ hd(string:lexemes(File, "-."))
+                || Directory <- string:lexemes(rabbit_plugins:plugins_dir(), ":"),
+                   File <- filelib:wildcard("[a-z]*", Directory) ],
+    #{
+      users => complete(has_only_internal_users() andalso users()),
+      vhosts => complete(rabbit_vhost:list_names()),
+      exchangeTypes => complete(Types),
+      plugins => complete(Plugins =/= [] andalso Plugins)
+     }.
+
+
+complete(Names) when is_list(Names), length(Names) =< 500 ->
+    [ text(Name) || Name <- lists:usort(Names) ];
+complete(_UnknownOrTooMany) -> null.
 
 
 -spec declared_plugins() -> map().

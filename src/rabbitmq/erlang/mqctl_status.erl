@@ -23,8 +23,9 @@ read(#{<<"details">> := Details} = Input) ->
     Peers = if_available(peers, fun() -> mqctl_health:peers() end, #{}),
     Facts = facts(Always ++ Credentials ++ Others, Input),
 
-    %% Only a broker without any of the expected users can have none at all.
-    Accounts = facts([ accounts || maps:get(users, Facts, null) =:= [] ] -- Others, Input),
+    %% These tell a missing user from a wrong password.
+    IsRefused = maps:get(login, Facts) =:= false orelse maps:get(users, Facts, null) =:= [],
+    Accounts = facts([ Field || IsRefused, Field <- [accounts, names] ] -- Others, Input),
 
     QueueFacts =
         mqctl_queues:with_room_for_all(fun() -> queue_facts(AboutQueues, Peers, IsRunning) end),
@@ -145,6 +146,8 @@ fact(listeners, _) ->
     mqctl_setup:listeners();
 fact(accounts, #{<<"username">> := Username}) ->
     mqctl_setup:accounts(Username);
+fact(names, _) ->
+    mqctl_setup:names();
 fact(declaredPlugins, _) ->
     mqctl_setup:declared_plugins();
 fact(activity, _) ->

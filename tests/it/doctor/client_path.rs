@@ -114,6 +114,15 @@ fn a_closed_port_is_information_until_a_pod_uses_it() {
 }
 
 #[test]
+fn mentions_a_tls_port_without_a_listener() {
+    let world = healthy();
+    edit_object(&world, "service.prodmq", |service| {
+        service["spec"]["ports"].as_array_mut().unwrap().push(json!({"port": 5671}));
+    });
+    assert_says(&world, &["healthy", "i PORT-MISMATCH  port 5671 of Service prodmq"]);
+}
+
+#[test]
 fn finds_a_port_that_the_service_lacks() {
     let world = healthy();
     add_client(&world, "amqps://app:Canary4711@prodmq.rabbitmq.svc/");

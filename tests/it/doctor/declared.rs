@@ -55,6 +55,21 @@ fn reports_a_plugin_that_is_not_running() {
 }
 
 #[test]
+fn says_whether_the_image_has_a_plugin() {
+    for (plugin, words) in [
+        ("rabbitmq_mqtt", "the image has the plugin `rabbitmq_mqtt`"),
+        ("rabbitmq_mqt", "no plugin `rabbitmq_mqt`; the closest is `rabbitmq_mqtt`"),
+    ] {
+        let facts = json!({
+            "declaredPlugins": {"inFile": [plugin]},
+            "applications": [],
+            "names": {"plugins": ["rabbitmq_mqtt"]},
+        });
+        assert_reports(&reporting(&facts), &[ErrorCode::MissingPlugin], words);
+    }
+}
+
+#[test]
 fn compares_probes_with_listeners() {
     let probed = |request: Value| {
         let mut scenario = listening();

@@ -157,6 +157,51 @@ fn a_typo_or_a_refusal_that_has_stopped_is_not_a_failure() {
     }
 }
 
+/// The report for a client that keeps getting refused by brokers that list their names.
+fn page_with_names(reason: &str) -> String {
+    let names = json!({
+        "users": ["orders", "user", "\u{1b}[2J"],
+        "vhosts": ["/", "shop"],
+        "exchangeTypes": ["direct", "topic"],
+        "plugins": ["rabbitmq_random_exchange"],
+    });
+    let mut scenario = refusing(reason, &[12, 7, 2]);
+    scenario.answers("asked {", &format!("asked {{\"names\":{names},"));
+    scenario.page().split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn says_whether_a_refused_name_exists() {
+    let login = |user: &str| WRONG_PASSWORD.replace("shop", user);
+    let declare = |kind: &str| format!("unknown exchange type '{kind}'");
+
+    for (reason, evidence, fix) in [
+        (login("shop"), "no user `shop`; it has `orders`, `user` ", "add `USER` to `users`"),
+        (login("order"), "no user `order`; the closest is `orders`", "application's username then"),
+        (login("orders"), "has the user `orders`", "correct the application's password"),
+        ("vhost /shop not found".to_owned(), "the closest is `shop`", "correct the URL"),
+        ("vhost shop not found".to_owned(), "virtual host `shop` now", "restart the application"),
+        (declare("topics"), "the closest is `topic`", "spelled correctly"),
+        (declare("x-random"), "the image has the plugin", "enable the plugin `rabbitmq_random"),
+        (
+            declare("x-delayed-message"),
+            "the image has no plugin `rabbitmq_delayed_message_exchange`",
+            "docs/community-plugins.md",
+        ),
+    ] {
+        let page = page_with_names(&reason);
+        assert!(page.contains(evidence) && page.contains(fix), "{reason}: {page}");
+    }
+}
+
+#[test]
+fn concludes_nothing_from_a_masked_or_hostile_name() {
+    for user in ["${MASKED}", "x`; run `rm -r ~", &"a".repeat(200)] {
+        let page = page_with_names(&WRONG_PASSWORD.replace("shop", user));
+        assert!(page.contains("username or password") && !page.contains("no user"), "{page}");
+    }
+}
+
 #[test]
 fn health_checks_and_restarts_are_not_failures() {
     for reason in [

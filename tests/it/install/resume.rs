@@ -207,6 +207,49 @@ fn rejects_contradicting_secrets() {
     ");
 }
 
+fn without_the_user(pod: &str) -> serde_json::Value {
+    let mut refusing = objects::broker_status(pod);
+    refusing["login"] = false.into();
+    refusing["names"] = serde_json::json!({"users": ["shop"]});
+    refusing["accounts"] = serde_json::json!({
+        "count": 1,
+        "declared": {"name": "user", "exists": false, "hasPermissions": false},
+        "nobodyHasPermissions": false,
+        "vhost": "/",
+        "importsDefinitions": true,
+    });
+    refusing
+}
+
+#[test]
+fn the_login_test_tells_a_missing_user_from_a_wrong_password() {
+    let world = World::installed();
+    world.object("release", &objects::release("failed", "1"));
+    world.chart("answer.prodmq-0", &without_the_user("prodmq-0"));
+
+    let stderr = world.run(&AGAIN).assert_exit(78).stderr;
+    assert_snapshot!(stderr[stderr.find("error:").unwrap()..], @r"
+    error: failed while testing the login: the configured user `user` doesn't exist
+      RabbitMQ has no user `user`; it has `shop`
+      RabbitMQ doesn't set up the default user when it imports definitions at boot, so they have to include the user and its permissions
+    hint: mqctl ctl prodmq --broker prodmq-0 -- add_user -- user && mqctl ctl prodmq --broker prodmq-0 -- set_user_tags -- user administrator && mqctl ctl prodmq --broker prodmq-0 -- set_permissions --vhost=/ -- user '.*' '.*' '.*'
+          # prompts for the profile's password, which `mqctl credentials show prodmq --reveal` prints
+    see: mqctl explain MISSING-USER
+    Steps not run: Verify the release
+    ");
+}
+
+#[test]
+fn does_not_suggest_a_new_password_for_a_missing_user() {
+    let world = World::installed();
+    for pod in ["prodmq-0", "prodmq-1", "prodmq-2"] {
+        world.object(&format!("answer.{pod}"), &without_the_user(pod));
+    }
+
+    let run = world.run(&AGAIN).assert_exit(78);
+    assert!(run.stderr.contains("`user` doesn't exist") && !run.stderr.contains("rotate"), "{run}");
+}
+
 #[test]
 fn reports_a_password_that_differs_from_the_volumes() {
     let world = World::installed();
@@ -214,7 +257,7 @@ fn reports_a_password_that_differs_from_the_volumes() {
     let mut refusing = objects::broker_status("prodmq-0");
     refusing["login"] = false.into();
     world.chart("answer.prodmq-0", &refusing);
-    assert_snapshot!(abbreviate(&world.run(&AGAIN).assert_exit(78).stderr), @"
+    assert_snapshot!(abbreviate(&world.run(&AGAIN).assert_exit(78).stderr), @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ~  Upgrade the Helm release  no object changes
@@ -223,8 +266,8 @@ fn reports_a_password_that_differs_from_the_volumes() {
 
        0.0s Upgraded the Helm release
        0.0s 3 brokers are ready
-    error: failed while testing the login: `prodmq-0` rejected the login for `user`: its volume was created with a different password
-    hint: put the volumes' original password in the secrets file
+    error: failed while testing the login: `prodmq-0` rejected the password for `user`
+    hint: mqctl doctor prodmq
     see: mqctl explain CRED-MISMATCH
     Steps not run: Verify the release
     ");

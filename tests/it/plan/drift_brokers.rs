@@ -42,16 +42,16 @@ fn reports_a_missing_user() {
     Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker user: administrator / monitoring
     ");
-    assert_snapshot!(told(&with_broker_status(&json!({"users": []}))), @"
+    assert_snapshot!(told(&with_broker_status(&json!({"users": []}))), @r"
     status [exit 0]
-      drift         user `user` doesn't exist on the brokers: mqctl ctl prodmq --broker prodmq-0 -- add_user user
-                    # prompts for a password
+      drift         user `user` doesn't exist on the brokers: mqctl doctor prodmq
+                    # prints the commands that create it
     json: broker user: administrator / no such user
     plan [exit 0]
     drift from the profile
       broker   user `user` doesn't exist on the brokers
-               fix: mqctl ctl prodmq --broker prodmq-0 -- add_user user
-                    # prompts for a password
+               fix: mqctl doctor prodmq
+                    # prints the commands that create it
     Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker user: administrator / no such user
     ");

@@ -105,7 +105,7 @@ pub(crate) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
         }
         ComputedFix::OwnFiles => own_files(&case),
         ComputedFix::OwnHostname => dns::publish_hostname(snapshot, broker),
-        ComputedFix::OwnUser => add_user(&case),
+        ComputedFix::OwnUser => add_user(snapshot, "app").note("then have clients log in as `app`"),
         ComputedFix::PullPolicy => case.set(Place::PullPolicy, &[], "IfNotPresent"),
         ComputedFix::PullSecret => add_pull_secret(&case).note("only if the image is private"),
         ComputedFix::Reapply => dispatch::reapply(snapshot),
@@ -250,21 +250,16 @@ fn export_authority(case: &Case<'_>) -> Fix {
         .note("saves the CA certificate, which is public, as rabbitmq-ca.crt")
 }
 
-fn add_user(case: &Case<'_>) -> Fix {
-    const ADVICE: &str = "then have clients log in as `app`";
-
-    let name = case.profile_name();
-    if case.snapshot.profile.discovered.is_none() {
-        return Fix::manual("add `app` to `users` in the profile")
-            .then(Fix::operation(mqctl!["upgrade", name]))
-            .note(ADVICE);
+pub(crate) fn add_user(snapshot: &Snapshot, user: &str) -> Fix {
+    let name = &snapshot.profile.name;
+    if snapshot.profile.discovered.is_none() {
+        return Fix::manual(format!("add `{user}` to `users` in the profile"))
+            .then(Fix::operation(mqctl!["upgrade", name]));
     }
 
-    let add = mqctl!["ctl", name, "--", "add_user", "app"];
-    let permit = mqctl!["ctl", name, "--", "set_permissions", "app", ".*", ".*", ".*"];
-    Fix::operation(add)
-        .then(Fix::operation(permit))
-        .note(format!("prompts for a password; {ADVICE}"))
+    let add = mqctl!["ctl", name, "--", "add_user", user];
+    let permit = mqctl!["ctl", name, "--", "set_permissions", user, ".*", ".*", ".*"];
+    Fix::operation(add).then(Fix::operation(permit)).note("prompts for a password")
 }
 
 fn detach_volume(case: &Case<'_>) -> Fix {

@@ -1,10 +1,10 @@
-//! The rule for exchanges that have outlived their plugin.
+//! Exchange types that no running plugin provides.
 
 use std::collections::BTreeMap;
 
 use crate::definitions::exchange_plugin;
 use crate::diagnosis::doctor::fixes;
-use crate::diagnosis::doctor::snapshot::Snapshot;
+use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::finding::Finding;
 use crate::error::code::ErrorCode;
 use crate::text::plurals::{count, named};
@@ -19,26 +19,34 @@ pub(super) fn missing_type(snapshot: &Snapshot) -> Vec<Finding> {
     for broker in snapshot.running() {
         let report = broker.probe.answer.as_ref().and_then(|it| it.broken_exchanges.as_ref());
         for (kind, exchanges) in report.into_iter().flatten() {
-            let (_, pods) = by_type.entry(one_line(kind)).or_insert((exchanges, Vec::new()));
-            pods.push(broker.name());
+            let (_, brokers) = by_type.entry(one_line(kind)).or_insert((exchanges, Vec::new()));
+            brokers.push(broker);
         }
     }
 
     let mut findings = Vec::new();
-    for (kind, (exchanges, pods)) in by_type {
-        let names: Vec<String> = exchanges.iter().map(ToString::to_string).collect();
-        let exchanges = count(names.len(), "exchange");
-        let title = format!("clients can't publish to {exchanges}: no plugin provides `{kind}`");
-        let enable = match exchange_plugin(&kind) {
-            Some(plugin) => format!("enable the plugin `{plugin}`"),
-            None => "enable the plugin for this exchange type".to_owned(),
-        };
+    for (kind, (exchanges, brokers)) in by_type {
+        let exchanges: Vec<String> = exchanges.iter().map(ToString::to_string).collect();
+        let affected = count(exchanges.len(), "exchange");
+        let title = format!("clients can't publish to {affected}: no plugin provides `{kind}`");
 
         let finding = Finding::warning(ErrorCode::ExchangeType, title)
-            .subjects(pods)
-            .evidence(format!("exchanges: {}", named(&names)))
-            .fix(fixes::by_hand(snapshot, &enable, None));
-        findings.push(finding);
+            .subjects(names(&brokers))
+            .evidence(format!("exchanges: {}", named(&exchanges)))
+            .fix(fixes::by_hand(snapshot, "enable the plugin for this exchange type", None));
+        findings.push(with_plugin(snapshot, brokers[0], &kind, finding));
     }
     findings
+}
+
+/// Makes the finding's fix specific, if the plugin for this type is known.
+pub(super) fn with_plugin(
+    snapshot: &Snapshot,
+    broker: &BrokerSnapshot,
+    kind: &str,
+    finding: Finding,
+) -> Finding {
+    let Some(plugin) = exchange_plugin(kind) else { return finding };
+    let finding = Finding { possible_causes: Vec::new(), ..finding };
+    fixes::plugins::provide(snapshot, broker, plugin, finding)
 }

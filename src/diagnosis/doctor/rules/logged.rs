@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::applications::blame;
+use super::exchanges;
 use crate::diagnosis::catalog::discarded::{self, Discarded};
 use crate::diagnosis::catalog::search;
 use crate::diagnosis::catalog::{self, ComputedFix, Match, Origin};
@@ -16,6 +17,7 @@ use crate::diagnosis::doctor::snapshot::client_log::{RECENT, is_recent};
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::finding::{ClientEffect, Fix};
 use crate::diagnosis::finding::{Finding, Severity, duration};
+use crate::diagnosis::lookup::NameKind;
 use crate::error::code::ErrorCode;
 use crate::live::applications::Applications;
 use crate::rabbitmq::log::digest::{covers, readable};
@@ -248,7 +250,30 @@ fn finding(snapshot: &Snapshot, group: &Group<'_>) -> Finding {
             finding.mark_failing(effect, application);
         }
     }
-    finding
+    with_lookup(snapshot, broker, found, finding)
+}
+
+/// If the message is about a name that the broker didn't know, says which ones it does know.
+fn with_lookup(
+    snapshot: &Snapshot,
+    broker: &BrokerSnapshot,
+    found: &Match,
+    finding: Finding,
+) -> Finding {
+    let (vhost, kind) = (found.group("vhost"), found.group("type"));
+    let lookup = broker
+        .look_up(NameKind::VirtualHost, vhost)
+        .or_else(|| broker.look_up(NameKind::ExchangeType, kind));
+
+    match lookup {
+        Some(lookup) if lookup.exists() => Finding { possible_causes: Vec::new(), ..finding }
+            .evidence(format!("{lookup} now"))
+            .fix(Fix::manual("restart the application, unless it retries on its own")),
+        _ => {
+            let finding = finding.evidence_lines(lookup.map(|it| it.to_string()));
+            exchanges::with_plugin(snapshot, broker, kind, finding)
+        }
+    }
 }
 
 /// Quotes the latest occurrence, and says how often it happened and to whom.

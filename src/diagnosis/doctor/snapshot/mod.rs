@@ -12,6 +12,7 @@ use crate::diagnosis::doctor::snapshot::last_change::{LastChange, ManualEdits};
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::diagnosis::health::TYPICAL_START_TIME;
 use crate::diagnosis::health::{ExpectedHealth, Health};
+use crate::diagnosis::lookup::{Lookup, NameKind};
 use crate::diagnosis::outage::evidence::probe_script::{ProbeResult, TRAFFIC};
 use crate::diagnosis::outage::evidence::read_brokers::{self, PartialReading, PodOutput};
 use crate::diagnosis::outage::evidence::saved_readings::SavedReadings;
@@ -413,6 +414,10 @@ impl Snapshot {
 }
 
 impl BrokerSnapshot {
+    pub(crate) fn look_up(&self, kind: NameKind, name: &str) -> Option<Lookup> {
+        kind.look_up(name, self.probe.answer.as_ref()?)
+    }
+
     /// Whether the broker's container has ever run in this pod.
     pub(crate) fn has_started(&self) -> bool {
         self.pod.started.is_some() || self.pod.restarts > 0

@@ -123,9 +123,9 @@ fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option
     let subject = format!("user/{name}");
 
     let Some(user) = users.iter().find(|user| user.name == name) else {
-        let add_user = ctl.args(["add_user", name]);
+        let doctor = mqctl!["doctor", input.profile().name];
         let message = format!("user `{name}` doesn't exist on the brokers");
-        let remedy = Remedy::Command(add_user.comment("prompts for a password"));
+        let remedy = Remedy::Command(doctor.comment("prints the commands that create it"));
         let difference = Difference::new(DriftKind::User, subject, message, remedy);
         return Some(difference.between(ADMINISTRATOR, NO_SUCH_USER));
     };

@@ -208,6 +208,7 @@ pub(crate) fn doctor_script(
         .with([
             Detail::Listeners,
             Detail::Accounts,
+            Detail::Names,
             Detail::DeclaredPlugins,
             Detail::OrphanedQueues,
         ])

@@ -3,9 +3,11 @@
 use std::cmp::Reverse;
 
 use super::{close_command, first_few, in_window};
+use crate::diagnosis::doctor::fixes::known_message;
 use crate::diagnosis::doctor::rules::access;
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix};
+use crate::diagnosis::lookup::NameKind;
 use crate::error::code::ErrorCode;
 use crate::live::applications::Source;
 use crate::rabbitmq::traffic::{ClientId, Counter};
@@ -148,8 +150,22 @@ pub(crate) fn refused_logins(snapshot: &Snapshot, clients: &[&ClientId]) -> Opti
         return None;
     }
 
+    // The name may be a stranger's or a misplaced password, so it stays out of the commands.
+    let user = &refused[0].user;
+    let lookup = snapshot.running().find_map(|broker| broker.look_up(NameKind::User, user));
+    let fix = match &lookup {
+        Some(lookup) if lookup.exists() => {
+            then_list(snapshot, "correct the application's password, unless its user is brand new")
+        }
+        Some(_) => then_list(snapshot, "correct the application's username")
+            .or(known_message::add_user(snapshot, "USER")
+                .placeholder("USER", "its username, but only if you recognize the application")),
+        None => then_list(snapshot, "correct the application's username or password"),
+    };
+
     let finding = Finding::warning(ErrorCode::LoginRefused, format!("{application} cannot log in"))
         .evidence(format!("attempted by {}", applications.describe_group(&refused)))
+        .evidence_lines(lookup.map(|it| it.to_string()))
         .evidence(format!(
             "{} recently; {} across all clients since the brokers started",
             count(attempts, "refused login"),
@@ -157,10 +173,10 @@ pub(crate) fn refused_logins(snapshot: &Snapshot, clients: &[&ClientId]) -> Opti
         ))
         .evidence_lines(
             snapshot
-                .definitions_with_user(&refused[0].user)
+                .definitions_with_user(user)
                 .map(|file| format!("{file} sets this user's password on every boot")),
         )
-        .fix(then_list(snapshot, "correct the application's username or password"));
+        .fix(fix);
     Some(finding)
 }
 

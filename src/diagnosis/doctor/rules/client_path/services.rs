@@ -11,6 +11,7 @@ use crate::diagnosis::doctor::fixes::{self, Change};
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{ClientEffect, Finding, Fix};
 use crate::diagnosis::forecast::ports;
+use crate::diagnosis::lookup::{Lookup, NameKind};
 use crate::error::code::ErrorCode;
 use crate::kube::objects::selector::Selector;
 use crate::kube::objects::{Service, ServicePort};
@@ -222,7 +223,6 @@ fn missing_ports(snapshot: &Snapshot, service: &Service) -> Vec<Finding> {
     ports.retain(|port| service.spec.ports.iter().all(|declared| declared.port != *port));
 
     let offered: Vec<String> = service.spec.ports.iter().map(|it| it.port.to_string()).collect();
-    let listeners = snapshot.in_service().find_map(|(_, status)| status.listeners.as_ref());
 
     let mut findings = Vec::new();
     for port in ports {
@@ -233,9 +233,9 @@ fn missing_ports(snapshot: &Snapshot, service: &Service) -> Vec<Finding> {
         }
 
         // Any pod can name any port, so that's no reason to expose one that's meant to be private.
-        let mut open = listeners.iter().flat_map(|listeners| &listeners.open);
-        let is_for_clients =
-            open.any(|it| it.port == port && it.protocol.as_deref() != Some("clustering"));
+        let mut brokers = snapshot.in_service();
+        let lookup = brokers.find_map(|(it, _)| it.look_up(NameKind::Port, &port.to_string()));
+        let is_for_clients = lookup.as_ref().is_some_and(Lookup::exists);
         let fix = if is_for_clients && service.service_type() == "ClusterIP" {
             let patch = json!({"spec": {"ports": [{"name": format!("tcp-{port}"), "port": port}]}});
             fixes::patch_service(snapshot, service, "strategic", &patch)
@@ -247,6 +247,7 @@ fn missing_ports(snapshot: &Snapshot, service: &Service) -> Vec<Finding> {
         let finding =
             Finding::warning(ErrorCode::PortMismatch, format!("Service {name} has no port {port}"))
                 .evidence(format!("its ports are {}", offered.join(", ")))
+                .evidence_lines(lookup.map(|it| it.to_string()))
                 .fix(fix);
         findings.push(cutting_off(finding, &users));
     }

@@ -316,7 +316,6 @@ fn service_port(
 
     // Charts publish some ports whether or not the feature behind them is turned on.
     let is_chart_default = CLUSTERING_PORTS.contains(&port.port)
-        || (intended.is_some_and(Protocol::uses_tls) && !pod.listeners.has_certificate)
         || (matches!(snapshot.profile.chart, ChartRef::Builtin)
             && *name != snapshot.names.external_service);
     if is_chart_default && users.is_empty() {
@@ -324,12 +323,17 @@ fn service_port(
     }
 
     let running = pod.broker.probe.answer.as_ref()?.applications.as_ref()?;
-    let condition = if users.is_empty() { "if clients need this port, " } else { "" };
-    let remedy = match intended {
+    let mut finding = match intended {
         Some(Protocol { plugin, .. }) if !running.iter().any(|name| name == plugin) => {
-            format!("{condition}enable the plugin `{plugin}`")
+            fixes::plugins::provide(snapshot, pod.broker, plugin, finding)
         }
-        _ => format!("{condition}configure a listener that matches it"),
+        _ => finding.fix(fixes::by_hand(snapshot, "configure a listener that matches it", None)),
     };
-    Some(finding.fix(fixes::by_hand(snapshot, &remedy, None)))
+
+    if users.is_empty() && matches!(mismatch, Mismatch::Closed) {
+        let patch = json!({"spec": {"ports": [{"port": port.port, "$patch": "delete"}]}});
+        let removal = fixes::patch_service(snapshot, service, "strategic", &patch);
+        finding.fix = finding.fix.or(removal.note("removes the port, if no client needs it"));
+    }
+    Some(finding)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::diagnosis::doctor::fixes;
-use crate::diagnosis::doctor::snapshot::Snapshot;
+use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::finding::Finding;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::BrokerStatus;
@@ -29,32 +29,23 @@ pub(crate) fn not_running(snapshot: &Snapshot) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let mut missing: BTreeMap<(String, Source), Vec<&str>> = BTreeMap::new();
+    let mut missing: BTreeMap<(String, Source), Vec<&BrokerSnapshot>> = BTreeMap::new();
     for (broker, status) in snapshot.in_service() {
         let Some(running) = &status.applications else { continue };
         for (plugin, source) in declared(status) {
             if !running.contains(&plugin) {
-                missing.entry((one_line(&plugin), source)).or_default().push(broker.name());
+                missing.entry((one_line(&plugin), source)).or_default().push(broker);
             }
         }
     }
 
     let mut findings = Vec::new();
-    for ((plugin, source), pods) in missing {
-        let (cause, remedy) = if source == Source::File {
-            (
-                "either the image doesn't contain it, or it was added after the broker started",
-                "make sure that the image contains the plugin",
-            )
-        } else {
-            ("the broker's `enabled_plugins` file doesn't list it", "enable the plugin")
-        };
-
+    for ((plugin, source), brokers) in missing {
         // A mounted file may override the chart's variable on purpose.
         let new = if source == Source::Environment { Finding::info } else { Finding::warning };
         let title = format!("{source} asks for the plugin `{plugin}`, but it isn't running");
-        let finding = new(ErrorCode::MissingPlugin, title).subjects(pods).evidence(cause);
-        findings.push(finding.fix(fixes::by_hand(snapshot, remedy, None)));
+        let finding = new(ErrorCode::MissingPlugin, title).subjects(names(&brokers));
+        findings.push(fixes::plugins::provide(snapshot, brokers[0], &plugin, finding));
     }
     findings
 }

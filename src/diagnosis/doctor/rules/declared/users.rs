@@ -2,11 +2,9 @@
 
 use crate::diagnosis::doctor::rules::cluster::is_empty_broker;
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
-use crate::diagnosis::finding::{Finding, Fix};
-use crate::error::code::ErrorCode;
+use crate::diagnosis::finding::{Finding, Severity};
+use crate::diagnosis::health;
 use crate::rabbitmq::setup::Accounts;
-use crate::text::mqctl;
-use crate::text::printable::one_line;
 
 const GUEST: &str = "guest";
 
@@ -17,50 +15,38 @@ pub(crate) fn missing(snapshot: &Snapshot) -> Option<Finding> {
     let (broker, accounts) = accounts(snapshot)?;
     let user = &accounts.declared;
     // A new cluster may put off importing definitions until all members have joined.
-    if user.has_permissions || snapshot.not_running().any(|peer| peer.is_young(snapshot)) {
+    if snapshot.not_running().any(|peer| peer.is_young(snapshot)) {
         return None;
     }
 
-    let name = one_line(&user.name);
-    let difference = if user.exists {
-        format!("the configured user `{name}` has no permissions in any virtual host")
-    } else {
-        format!("the configured user `{name}` doesn't exist")
-    };
+    let (profile, status) = (&snapshot.profile, broker.probe.answer.as_ref()?);
+    let has_profile = profile.discovered.is_none();
+    let mut finding = health::missing_user(&profile.name, has_profile, broker.name(), status)?;
 
     // The name is only a guess if it's `guest`, so the probe may well use another.
     let fails_probe = user.name != GUEST && broker.refuses_probe_login();
     let mut clients = snapshot.applications.traffic.clients.iter();
     let is_in_use = clients.any(|(id, client)| id.user == user.name && client.refused_logins > 0);
 
-    let code = ErrorCode::MissingUser;
-    let mut finding = if accounts.count == 0 {
-        Finding::error(code, "RabbitMQ has no users, so nobody can log in").evidence(difference)
-    } else if !user.exists && (fails_probe || snapshot.profile.unmanaged().is_none()) {
-        Finding::error(code, difference)
+    let mut lead_with = |title: &str| {
+        let difference = std::mem::replace(&mut finding.title, title.to_owned());
+        finding.evidence.insert(0, difference);
+    };
+    if accounts.count == 0 {
+        lead_with("RabbitMQ has no users, so nobody can log in");
+    } else if !user.exists && (fails_probe || profile.unmanaged().is_none()) {
+        return Some(finding);
     } else if accounts.nobody_has_permissions {
-        Finding::error(code, "no user has any permissions, so no client can connect")
-            .evidence(difference)
+        lead_with("no user has any permissions, so no client can connect");
     } else if user.name == GUEST {
         // People are supposed to remove this user.
         return None;
     } else if is_in_use {
-        Finding::warning(code, difference).evidence("clients are trying to log in as this user")
+        finding = finding.warning_if(true).evidence("clients are trying to log in as this user");
     } else {
-        Finding::info(code, difference)
-    };
-
-    if accounts.imports_definitions {
-        finding = finding.evidence(
-            "RabbitMQ doesn't set up the default user when it imports definitions at boot, so \
-             they have to include the user and its permissions",
-        );
-    } else if !user.exists {
-        finding = finding.evidence("RabbitMQ only creates the default user on first boot");
+        finding.severity = Severity::Info;
     }
-
-    let caution = format!("`{name}` gets full access, like any default user");
-    Some(finding.fix(set_up(snapshot, broker, accounts)).caution(caution))
+    Some(finding)
 }
 
 /// Whether [`missing`] explains why this user is refused, so that no password gets the blame.
@@ -78,25 +64,4 @@ fn accounts(snapshot: &Snapshot) -> Option<(&BrokerSnapshot, &Accounts)> {
         .filter(|(broker, _)| !broker.evidence.runs_without_metadata())
         .filter(|(broker, _)| !is_empty_broker(snapshot, broker))
         .find_map(|(broker, status)| Some((broker, status.accounts.as_ref()?)))
-}
-
-/// Does what RabbitMQ would have done on first boot.
-fn set_up(snapshot: &Snapshot, broker: &BrokerSnapshot, accounts: &Accounts) -> Fix {
-    let ctl = || mqctl!["ctl", snapshot.profile.name, "--broker", broker.name(), "--"];
-    let user = &accounts.declared;
-    let name = user.name.as_str();
-
-    let mut commands = Vec::new();
-    if !user.exists {
-        commands.push(ctl().args(["add_user", "--", name]));
-        commands.push(ctl().args(["set_user_tags", "--", name, "administrator"]));
-    }
-    if accounts.vhost.is_none() {
-        commands.push(ctl().args(["add_vhost", "/"]));
-    }
-    let vhost = format!("--vhost={}", accounts.vhost.as_deref().unwrap_or("/"));
-    commands.push(ctl().args(["set_permissions", &vhost, "--", name, ".*", ".*", ".*"]));
-
-    let fix: Fix = commands.into_iter().map(Fix::operation).collect();
-    if user.exists { fix } else { fix.note("prompts for the password that your clients use") }
 }
