@@ -84,18 +84,23 @@ fn given_up(health: &Health<'_>) -> Finding {
 }
 
 pub(crate) fn interrupted(unfinished: Unfinished) -> Finding {
-    let Unfinished { kind, description, finish, abandon } = unfinished;
+    let Unfinished { kind, description, finish, abandon, is_risky_to_finish } = unfinished;
+    let (finish, abandon) = (Fix::operation(finish), Fix::operation(abandon));
+    let finding = Finding::error(ErrorCode::Unfinished, description)
+        .evidence("the operation is in the journal, but no process is working on it");
 
     // A new backup would stop the brokers again, and needs a repository.
-    let fix = if kind == OperationKind::Backup {
-        Fix::operation(abandon).note("starts the brokers that the backup stopped")
-    } else {
-        Fix::operation(finish).or(Fix::operation(abandon))
-    };
+    if kind == OperationKind::Backup {
+        return finding.fix(abandon.note("starts the brokers that the backup stopped"));
+    }
+    if is_risky_to_finish {
+        let risk = "finishing it may stop brokers or delete data";
+        return finding
+            .evidence("all brokers are still serving clients")
+            .fix(abandon.or_risking(finish, risk));
+    }
 
-    let finding = Finding::error(ErrorCode::Unfinished, description)
-        .evidence("the operation is in the journal, but no process is working on it")
-        .fix(fix);
+    let finding = finding.fix(finish.or(abandon));
     if matches!(kind, OperationKind::Rebuild | OperationKind::Restore | OperationKind::Purge) {
         return finding.risk("finishing it deletes the old volumes and their messages");
     }

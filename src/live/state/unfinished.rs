@@ -10,7 +10,7 @@ use crate::context::operation::OperationKind;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
-use crate::live::journal::{DeployOptions, Operation, Outcome};
+use crate::live::journal::{DeployOptions, Operation, Outcome, RestoreStage};
 use crate::profile::Profile;
 use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::SecretKind::{self};
@@ -29,6 +29,10 @@ pub struct Unfinished {
     pub description: String,
     pub finish: Command,
     pub abandon: Command,
+    /// All brokers are serving, and `finish` may stop them or delete something. Anyone in the
+    /// namespace can forge such a record, so `abandon` is offered first.
+    #[serde(skip)]
+    pub is_risky_to_finish: bool,
 }
 
 impl ClusterState {
@@ -79,6 +83,46 @@ impl ClusterState {
             None if is_half_stopped => Some(Stop),
             None if self.is_rollout_paused() => Some(OperationKind::Upgrade),
             _ => recorded,
+        }
+    }
+
+    fn is_risky_to_finish(&self, kind: &OperationKind) -> bool {
+        use OperationKind as Kind;
+
+        let Some(set) = &self.stateful_set else { return false };
+        if set.replicas == 0 || self.ready().count() < set.replicas as usize {
+            return false;
+        }
+
+        let journal = &self.journal;
+        match kind {
+            Kind::Stop
+            | Kind::Delete
+            | Kind::Purge
+            | Kind::Backup
+            | Kind::MoveVolumes
+            | Kind::Recover
+            | Kind::RotateCookie => true,
+            Kind::Scale(brokers) => *brokers < set.replicas,
+            Kind::Install | Kind::Upgrade | Kind::RecreateStatefulSet => {
+                journal.deploy_options.as_ref().is_some_and(|options| options.prune)
+            }
+
+            // These end with new brokers that serve. From then on, nothing is left to stop.
+            Kind::Rebuild => journal.rebuild().is_none_or(|rebuild| {
+                let mut objects =
+                    self.claims.iter().map(|it| &it.metadata.uid).chain([&set.created]);
+                objects.any(|object| rebuild.old_objects.contains(object))
+            }),
+            Kind::Restore => journal.restore().is_none_or(|it| it.stage != RestoreStage::Filled),
+            Kind::SwitchChart => set.values_digest.is_none(),
+
+            Kind::InstallWithoutChart
+            | Kind::Restart
+            | Kind::Start
+            | Kind::Migrate
+            | Kind::RotatePassword
+            | Kind::StartWithNewCookie => false,
         }
     }
 
@@ -332,21 +376,33 @@ impl Unfinished {
                 "the {subject} of `{release}` is paused{left} (plain Helm won't resume it)"
             );
         }
-        Self { kind, description, finish, abandon }
+        let is_risky_to_finish = state.is_risky_to_finish(&kind);
+        Self { kind, description, finish, abandon, is_risky_to_finish }
     }
 
     /// The error for a command that cannot run until the operation is finished or abandoned.
     pub(crate) fn refusal(&self) -> Failure {
         let is_recovery = self.kind == OperationKind::Recover;
+        let [first, second] = self.in_order(
+            self.finish.clone().comment("finishes it"),
+            self.abandon.clone().comment("abandons it"),
+        );
         Failure::before_changes(ErrorKind::Mismatch, &self.description)
             .code(if is_recovery { ErrorCode::Recovery } else { ErrorCode::Unfinished })
-            .hint(self.finish.clone().comment("finishes it"))
-            .hint(self.abandon.clone().comment("abandons it"))
+            .hint(first)
+            .hint(second)
     }
 
     /// The description and both commands, on one line.
     pub(crate) fn text(&self) -> Text {
-        let (finish, abandon) = (self.finish.clone(), self.abandon.clone());
-        text![&self.description, "; to finish it: ", finish, "; to abandon it: ", abandon]
+        let [first, second] = self.in_order(
+            text!["; to finish it: ", self.finish.clone()],
+            text!["; to abandon it: ", self.abandon.clone()],
+        );
+        text![&self.description, first, second]
+    }
+
+    fn in_order<T>(&self, finish: T, abandon: T) -> [T; 2] {
+        if self.is_risky_to_finish { [abandon, finish] } else { [finish, abandon] }
     }
 }

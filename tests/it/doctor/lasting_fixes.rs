@@ -6,7 +6,7 @@ use super::failed_reads::BROKEN;
 use super::unknown_failures::failing;
 use crate::fixtures::brokers::doctor_probe;
 use crate::fixtures::cluster::edit_object;
-use crate::fixtures::releases::{healthy_release, unmanaged_release};
+use crate::fixtures::releases::unmanaged_release;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
@@ -86,13 +86,4 @@ fn an_empty_cookie_file_is_deleted_from_a_helper_pod() {
     {
         assert!(page.contains(words), "{words}: {page}");
     }
-}
-
-#[test]
-fn a_purge_that_only_the_journal_knows_of_is_abandoned_first() {
-    let world = healthy_release();
-    world.record("operation", &json!("purge"));
-
-    let report = world.run(&["doctor", "prodmq", "-o", "json"]).json();
-    assert_eq!(report["findings"][0]["steps"], json!([{"command": "mqctl abandon prodmq"}]));
 }

@@ -1,11 +1,13 @@
 //! Anyone who can write a ConfigMap can forge the journal.
 
+use mqctl::context::operation::OperationKind;
 use mqctl::kube::read::{Objects, Read};
 use mqctl::live::discovery::Workloads;
 use serde_json::{Value, json};
 
+use crate::fixtures::backups::restore_interrupted_at;
 use crate::fixtures::brokers::with_doctor_probes;
-use crate::fixtures::cluster::stateful_set_with_policy;
+use crate::fixtures::cluster::{edit_object, stateful_set_with_policy};
 use crate::fixtures::commands::DOCTOR;
 use crate::fixtures::outages::ordered_deadlock;
 use crate::fixtures::releases::wanting_more_memory;
@@ -127,6 +129,90 @@ fn a_forged_rebuild_imports_no_other_file_of_this_computer() {
     world.record("operation", &json!({"rebuild": rebuild}));
 
     run(&world, &["rebuild", "prodmq"]).assert_exit(78).assert_unchanged();
+}
+
+/// A record of each kind of operation. The match fails to compile if there's a new kind.
+fn forge(world: &World, kind: &OperationKind) {
+    use OperationKind as Kind;
+
+    let record = match kind {
+        Kind::Recover => return world.record_recovery("together"),
+        Kind::RotatePassword | Kind::RotateCookie | Kind::StartWithNewCookie => json!(kind),
+        Kind::Restart => json!({"restart": {"oldPods": []}}),
+        Kind::Restore => restore_interrupted_at("clearing"),
+        Kind::Rebuild => {
+            let created = json!("2026-01-01T00:00:00Z");
+            edit_object(world, "statefulset.prodmq", |it| {
+                it["metadata"]["creationTimestamp"] = created.clone();
+            });
+            json!({"rebuild": {"oldObjects": [created]}})
+        }
+        Kind::SwitchChart => {
+            edit_object(world, "statefulset.prodmq", |it| {
+                it["metadata"]["annotations"] = json!({})
+            });
+            json!({"switch-chart": {
+                "revision": 1, "version": "4.0.5", "plugins": [], "checkedProfile": "", "kept": [],
+                "before": {}, "intended": {},
+            }})
+        }
+        Kind::Migrate => {
+            world.record("migration", &json!({"to": "next", "retired": false, "toQuorum": false}));
+            json!(kind)
+        }
+        Kind::Install
+        | Kind::InstallWithoutChart
+        | Kind::Upgrade
+        | Kind::RecreateStatefulSet
+        | Kind::Scale(_)
+        | Kind::Stop
+        | Kind::Start
+        | Kind::Delete
+        | Kind::Purge
+        | Kind::Backup
+        | Kind::MoveVolumes => json!(kind),
+    };
+    world.record("operation", &record);
+}
+
+#[test]
+fn no_record_makes_a_stop_or_a_delete_the_first_fix() {
+    const HARMLESS: [&str; 8] = [
+        "abandon prodmq",
+        "install prodmq",
+        "install prodmq --without-chart",
+        "upgrade prodmq",
+        "upgrade prodmq --recreate-statefulset",
+        "restart prodmq",
+        "start prodmq",
+        "migrate prodmq",
+    ];
+    let kinds = json!([
+        "install", "install-without-chart", "upgrade", "recreate-stateful-set", {"scale": 1},
+        "restart", "stop", "start", "delete", "purge", "migrate", "switch-chart", "rebuild",
+        "backup", "restore", "move-volumes", "recover", "rotate-password", "rotate-cookie",
+        "start-with-new-cookie",
+    ]);
+
+    for kind in serde_json::from_value::<Vec<OperationKind>>(kinds).unwrap() {
+        let world = with_doctor_probes(World::installed());
+        forge(&world, &kind);
+
+        // These are finished by a command that's harmless for other kinds.
+        let must_abandon = matches!(kind, OperationKind::SwitchChart | OperationKind::MoveVolumes);
+        let allowed = if must_abandon { &HARMLESS[..1] } else { &HARMLESS };
+
+        for (command, label) in [("status", " it: mqctl "), ("doctor", "fix:   mqctl ")] {
+            let page = world.run(&[command, "prodmq"]).stdout;
+            let is_rotation = format!("{kind:?}").contains("Rotate");
+            assert!(is_rotation || !page.contains("journal for"), "{kind:?}: {page}");
+
+            if let Some((_, rest)) = page.split_once(label) {
+                let first = rest.split([';', '#', '\n']).next().unwrap().trim();
+                assert!(allowed.contains(&first), "{kind:?}: {page}");
+            }
+        }
+    }
 }
 
 fn unusable_journals() -> Vec<Value> {

@@ -2,11 +2,9 @@
 
 use crate::context::operation::OperationKind;
 use crate::diagnosis::doctor::snapshot::Snapshot;
-use crate::diagnosis::finding::Risk;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::diagnosis::health::journal::interrupted;
 use crate::error::code::ErrorCode;
-use crate::live::journal::Operation;
 use crate::live::state::{PodState, Unfinished};
 use crate::text::mqctl;
 
@@ -31,10 +29,14 @@ pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
         "its progress is saved in the journal, and `{}` will resume from there",
         mqctl!["recover"]
     );
+    let fix = match snapshot.cluster.unfinished(&snapshot.profile) {
+        Some(unfinished) if unfinished.is_risky_to_finish => interrupted(unfinished).fix,
+        _ => Fix::operation(recover),
+    };
     let finding = Finding::error(ErrorCode::Recovery, title)
         .warning_if(snapshot.all_brokers_running())
         .evidence(evidence)
-        .fix(Fix::operation(recover));
+        .fix(fix);
     Some(finding)
 }
 
@@ -42,36 +44,7 @@ pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
 /// Cause: an operation was interrupted.
 /// Source: the journal.
 pub(super) fn unfinished(snapshot: &Snapshot) -> Option<Finding> {
-    let operation =
-        explaining_operation(snapshot).filter(|it| it.kind != OperationKind::Recover)?;
-    if !is_contradicted(snapshot) {
-        return Some(interrupted(operation));
-    }
-
-    let Unfinished { finish, abandon, .. } = operation.clone();
-    let fix = Fix::operation(abandon).note("keeps the brokers and their data").or_risking(
-        Fix::operation(finish),
-        "finishing it stops the brokers, and may delete their volumes and messages",
-    );
-    let finding = interrupted(operation).evidence("all brokers are still serving clients");
-    Some(finding.fix(fix).with_risk(Risk::of_actions()))
-}
-
-/// Whether the journal claims that the brokers are being torn down, although nothing has happened
-/// to them. Anyone in the namespace can write such an entry.
-fn is_contradicted(snapshot: &Snapshot) -> bool {
-    let Snapshot { cluster, .. } = snapshot;
-    let is_serving = snapshot.all_brokers_running() && snapshot.in_trouble().next().is_none();
-
-    match &cluster.journal.operation {
-        Some(Operation::Plain(OperationKind::Purge)) => is_serving,
-        // A rebuild ends with brokers that serve from new volumes.
-        Some(Operation::Rebuild(rebuild)) => {
-            is_serving
-                && cluster.claims.iter().any(|it| rebuild.old_objects.contains(&it.metadata.uid))
-        }
-        _ => false,
-    }
+    explaining_operation(snapshot).filter(|it| it.kind != OperationKind::Recover).map(interrupted)
 }
 
 /// Symptom: the brokers may be running, but a command never got to its last steps.
