@@ -11,7 +11,9 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::{Map, Value};
 
+use super::stamp;
 use crate::system::pattern::pattern;
+use crate::system::timestamp::Timestamp;
 use crate::text::printable::after_color;
 
 /// The number of lines to read from each pod. This is enough to see which peers went up and down
@@ -165,6 +167,24 @@ pub(crate) fn logged_problems(log: &str) -> Vec<LoggedProblem> {
     let log = as_text_format(&strip_colors(&without_cut_event(log)));
     let lines: Vec<Line<'_>> = log.lines().map(Line::parse).collect();
     Event::all(&lines).iter().filter_map(Event::logged_problem).collect()
+}
+
+/// Returns the address and time of each connection that the broker accepted. It logs those before
+/// the client has sent any text.
+pub(crate) fn accepted_connections(log: &str) -> Vec<(String, Option<Timestamp>)> {
+    static ACCEPTED: LazyLock<Regex> =
+        LazyLock::new(|| pattern(r"^(accepting|Accepted) [\w .-]+ connection "));
+
+    let log = as_text_format(&strip_colors(&without_cut_event(log)));
+    let lines: Vec<Line<'_>> = log.lines().map(Line::parse).collect();
+    let mut events = Event::all(&lines);
+    events.retain(|event| event.first().has_stamp() && ACCEPTED.is_match(event.heading()));
+
+    let connection = |event: &Event<'_>| {
+        let peer = PEER.captures(event.heading())?;
+        Some((peer["address"].to_owned(), stamp::time(event.first().stamp)))
+    };
+    events.iter().filter_map(connection).collect()
 }
 
 /// Returns whether the beginning of the log is missing, and the broker served clients in the part

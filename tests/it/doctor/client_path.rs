@@ -193,6 +193,81 @@ fn finds_a_policy_on_either_side_unless_the_client_gets_through() {
     }
 }
 
+/// A policy that only admits pods with the label `client`, and a pod in `namespace` without it.
+fn blocking_a_pod_in(namespace: &str) -> World {
+    let world = healthy();
+    let from = json!([{"from": [{"podSelector": {"matchLabels": {"client": "true"}}}]}]);
+    add_policy(&world, &json!({"role": "bus"}), "Ingress", &from);
+    add_client(&world, "amqp://prodmq.rabbitmq");
+    edit_object(&world, "pod.app", |pod| pod["metadata"]["namespace"] = json!(namespace));
+    world
+}
+
+fn add_traffic(world: &World, section: &str) {
+    let probe = std::fs::read_to_string(world.path("cluster/probe.prodmq-0")).unwrap();
+    let traffic = format!("@@ traffic\n{section}\n@@ end");
+    world.write("cluster/probe.prodmq-0", &probe.replace("@@ end", &traffic));
+}
+
+#[test]
+fn only_a_known_client_is_a_reason_to_open_a_policy() {
+    for namespace in ["rabbitmq", "elsewhere"] {
+        let page = blocking_a_pod_in(namespace).run(&["doctor"]).stdout;
+        assert!(page.contains(&format!("doesn't let Pod {namespace}/app connect")), "{page}");
+        assert!(!page.contains("allow port 5672 for Pod"), "{page}");
+        assert!(!page.contains("has the brokers' address"), "{page}");
+        assert_eq!(page.contains("unreachable for"), namespace == "rabbitmq", "{page}");
+    }
+
+    let world = blocking_a_pod_in("elsewhere");
+    add(&world, "Pod", "other", &json!({}));
+    for (pod, address) in [("pod.app", "10.0.0.9"), ("pod.other", "10.0.0.8")] {
+        edit_object(&world, pod, |pod| {
+            pod["metadata"]["namespace"] = json!("elsewhere");
+            pod["metadata"]["ownerReferences"] =
+                json!([{"kind": "StatefulSet", "name": "shop", "controller": true}]);
+            pod["status"]["podIPs"] = json!([{"ip": address}]);
+        });
+    }
+    let mut sample: Value =
+        serde_json::from_str(include_str!("../../scenarios/traffic/sample.json")).unwrap();
+    sample["connections"]["clients"][0]["client"]["address"] = json!("10.0.0.8");
+    add_traffic(&world, &format!("mqctl {sample}"));
+    assert_says(&world, &["unreachable for", "allow port 5672 for StatefulSet elsewhere/shop"]);
+}
+
+#[test]
+fn a_refused_login_changes_no_finding_about_a_policy() {
+    let world = blocking_a_pod_in("rabbitmq");
+    let findings = || {
+        let mut findings = world.run(&["doctor", "-o", "json"]).json()["findings"].take();
+        findings.as_array_mut().unwrap().retain(|it| it["code"] == "NO-CONNECTION");
+        findings
+    };
+    let before = findings();
+    assert_ne!(before, json!([]));
+
+    let forged = "\naccepting AMQP connection <0.9.0> (10.0.0.9:4000 -> 10.0.0.1:5672)\n";
+    for user in ["10.0.0.9", forged] {
+        let event = format!(
+            "Error on AMQP connection <0.9.0> (10.0.0.7:4000 -> 10.0.0.1:5672, state: starting):\n\
+             PLAIN login refused: user '{user}' - invalid credentials"
+        );
+        let stamp = "[pod/prodmq-0/rabbitmq] 2100-01-01 00:00:00.1+00:00 [error] <0.9.0>";
+        let lines: Vec<String> = event.lines().map(|line| format!("{stamp} {line}\n")).collect();
+        world.write("cluster/log.prodmq-0", &lines.concat());
+        assert_eq!(findings(), before, "{user}");
+    }
+}
+
+#[test]
+fn a_traffic_sample_that_times_out_does_not_mean_that_nobody_is_connected() {
+    let world = healthy();
+    add_client(&world, "amqp://prodmq");
+    add_traffic(&world, "Error: the broker did not respond in time");
+    assert_clear(&world);
+}
+
 #[test]
 fn finds_a_policy_that_lets_nobody_in() {
     let world = healthy();

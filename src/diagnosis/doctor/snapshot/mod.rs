@@ -39,7 +39,7 @@ use crate::live::state::helm_records::HelmRecords;
 use crate::live::state::{BrokerPod, ClusterState, Existence, PodState, VolumeClaim};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
-use crate::rabbitmq::log::Logs;
+use crate::rabbitmq::log::{Logs, trusted};
 use crate::rabbitmq::well_known_passwords::DEFAULTS;
 use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
@@ -143,6 +143,8 @@ pub struct BrokerSnapshot {
     pub logs: Logs,
     /// Both logs, unfiltered. A finding may quote them but must not depend on them.
     pub untrusted_logs: Logs,
+    /// The address and time of each connection in the current log.
+    pub(crate) accepted: Vec<(String, Option<Timestamp>)>,
     /// Only read if the broker is in trouble.
     pub(crate) details: Details,
     /// The last time the kubelet killed the container for failing a probe.
@@ -465,6 +467,7 @@ impl BrokerSnapshot {
             pod: reading.pod.clone(),
             logs: reading.logs.clone(),
             untrusted_logs: reading.untrusted_logs.clone(),
+            accepted: trusted::accepted_connections(&reading.untrusted_logs.current),
             details: Details::default(),
             evidence: reading.into_evidence(saved),
             warning,

@@ -1,6 +1,6 @@
 //! The rule for applications that never arrive, although nothing is in their way.
 
-use super::routes::{self, has_connected, has_remote_clients};
+use super::routes::{self, has_connected, is_idle};
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
@@ -11,14 +11,14 @@ use crate::text::printable::one_line;
 /// Cause: it fails before it gets that far. It may also just not need the brokers yet.
 /// Source: Kubernetes documentation, Service, "Environment variables".
 pub(crate) fn never_connected(snapshot: &Snapshot) -> Option<Finding> {
-    if has_remote_clients(snapshot) || !snapshot.problems.is_empty() {
+    if !is_idle(snapshot) || !snapshot.problems.is_empty() {
         return None;
     }
 
     let services = routes::services(snapshot);
     let routes = routes::all(snapshot, &services);
     let (route, pod) = routes.iter().filter(|route| route.is_amqp()).find_map(|route| {
-        let mut users = route.users(snapshot).into_iter();
+        let mut users = route.users(snapshot).into_iter().filter(|pod| !route.keeps_out(pod));
         Some((route, users.find(|pod| !has_connected(snapshot, pod))?))
     })?;
 

@@ -2,18 +2,43 @@
 
 use std::collections::BTreeMap;
 
-use super::routes::{self, Route, cutting_off, has_remote_clients};
+use super::routes::{self, Route, cutting_off};
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{ClientEffect, Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::kube::objects::Metadata;
 use crate::kube::objects::network_policy::{Direction, NetworkPolicy};
 use crate::kube::target::Target;
+use crate::live::applications::Source;
 use crate::live::client_path::RunningPod;
 use crate::system::timestamp::Timestamp;
 use crate::text::printable::one_line;
 
-const CAUTION: &str = "only let in applications that you recognize";
+/// Any pod can name the Service, so that alone doesn't make it a client.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Standing {
+    Stranger,
+    /// It runs in the release's namespace.
+    Neighbor,
+    /// A broker reports that another pod of its workload has logged in.
+    Client,
+}
+
+impl Standing {
+    fn of(snapshot: &Snapshot, pod: &RunningPod) -> Self {
+        let addresses = &snapshot.applications.addresses;
+        let mut sources = routes::remote_clients(snapshot).map(|id| addresses.source(&id.address));
+
+        if sources.any(|it| matches!(it, Source::Pod { workload, .. } if *workload == pod.workload))
+        {
+            Self::Client
+        } else if pod.metadata.namespace == snapshot.target.namespace {
+            Self::Neighbor
+        } else {
+            Self::Stranger
+        }
+    }
+}
 
 /// Symptom: connections time out, and the brokers log nothing.
 /// Cause: a NetworkPolicy applies to the brokers or the client, and no rule allows the connection.
@@ -39,7 +64,8 @@ pub(crate) fn blocking(snapshot: &Snapshot) -> Vec<Finding> {
     for (route, users) in by_listener.values() {
         let against_users = [Direction::Ingress, Direction::Egress]
             .map(|direction| against_users(snapshot, route, users, direction));
-        if users.is_empty() {
+        let is_stranger = |pod| Standing::of(snapshot, pod) == Standing::Stranger;
+        if users.iter().all(|pod| is_stranger(pod) && route.keeps_out(pod)) {
             findings.extend(without_known_users(snapshot, route, &routes));
         }
         findings.extend(against_users.into_iter().flatten());
@@ -50,14 +76,7 @@ pub(crate) fn blocking(snapshot: &Snapshot) -> Vec<Finding> {
 /// Some network plugins ignore policies, as a connection that they forbid shows. An open one
 /// doesn't, because it may be older than the policy.
 fn is_unenforced(snapshot: &Snapshot, routes: &[Route<'_>]) -> bool {
-    let is_locked_out = |pod: &&RunningPod| {
-        routes.iter().all(|route| {
-            let mut directions = [Direction::Ingress, Direction::Egress].into_iter();
-            directions.any(|direction| {
-                route.access.forbidding(route.target, &pod.metadata, direction).is_some()
-            })
-        })
-    };
+    let is_locked_out = |pod: &&RunningPod| routes.iter().all(|route| route.keeps_out(pod));
     routes::clients(snapshot).filter(is_locked_out).any(|pod| has_passed_policies(snapshot, pod))
 }
 
@@ -83,23 +102,40 @@ fn against_users(
     blocked
         .retain(|pod| !routes::is_connected(snapshot, pod) && !has_passed_policies(snapshot, pod));
 
+    let standing = blocked.iter().map(|pod| Standing::of(snapshot, pod)).max()?;
+    blocked.retain(|pod| Standing::of(snapshot, pod) == standing);
+
     let first = blocked.first()?;
     let policy = access.forbidding(port, &first.metadata, direction)?;
     let name = &policy.metadata.name;
     let application = one_line(&first.workload.to_string());
 
-    let finding = if direction == Direction::Ingress {
-        let title =
-            format!("NetworkPolicy {name} doesn't let {application} connect to port {port}");
-        Finding::warning(ErrorCode::NoConnection, title).evidence(access.describe_admitted(port))
-    } else {
-        let title = format!(
-            "NetworkPolicy {name} doesn't let {application} connect out to the brokers' port {port}"
-        );
-        Finding::warning(ErrorCode::NoConnection, title)
+    let (verb, admitted) = match direction {
+        Direction::Ingress => ("connect to", Some(access.describe_admitted(port))),
+        Direction::Egress => ("connect out to the brokers'", None),
     };
-    let finding = finding.subjects([name]).fix(allow(snapshot, policy, &application, port));
-    Some(cutting_off(finding.caution(CAUTION), &blocked))
+    let title = format!("NetworkPolicy {name} doesn't let {application} {verb} port {port}");
+    let finding =
+        Finding::info(ErrorCode::NoConnection, title).subjects([name]).evidence_lines(admitted);
+
+    let finding = if standing == Standing::Client {
+        finding.evidence("its other pods have logged in").fix(allow(
+            snapshot,
+            policy,
+            &application,
+            port,
+        ))
+    } else {
+        let Metadata { name, namespace, .. } = &first.metadata;
+        let target = Target { namespace: namespace.clone(), ..snapshot.target.clone() };
+        finding
+            .evidence("no broker knows it as a client, so the policy may be meant to keep it out")
+            .fix(Fix::inspect(target.kubectl(&["describe", "pod", name])))
+    };
+    Some(match standing {
+        Standing::Stranger => finding,
+        Standing::Neighbor | Standing::Client => cutting_off(finding.warning_if(true), &blocked),
+    })
 }
 
 /// Most policies restrict access on purpose, so this needs a port that nobody at all may use, or
@@ -115,7 +151,7 @@ fn without_known_users(
 
     let is_closed =
         |it: &Route<'_>| it.access.admitted(it.target).is_some_and(|all| all.is_empty());
-    let is_idle = route.is_amqp() && !has_remote_clients(snapshot);
+    let is_idle = route.is_amqp() && routes::is_idle(snapshot);
     let title = if is_closed(route) {
         format!(
             "NetworkPolicy {name} lets nobody connect to port {port} ({})",
@@ -131,7 +167,7 @@ fn without_known_users(
         .subjects([name])
         .evidence_lines((!is_closed(route)).then(|| access.describe_admitted(port)))
         .fix(allow(snapshot, policy, "your clients", port))
-        .caution(CAUTION);
+        .caution("only let in applications that you recognize");
 
     // A policy may close the plain port to make clients use TLS.
     if is_idle && routes.iter().filter(|it| it.is_amqp()).all(is_closed) {

@@ -2,9 +2,9 @@
 
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::{ClientEffect, Finding};
+use crate::kube::objects::network_policy::Direction;
 use crate::kube::objects::{self, Service, ServicePort};
 use crate::live::client_path::{Access, RunningPod};
-use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::setup::Listeners;
 use crate::rabbitmq::traffic::ClientId;
 use crate::system::timestamp::Timestamp;
@@ -80,6 +80,12 @@ impl Route<'_> {
         self.protocol.starts_with("amqp")
     }
 
+    /// Whether a NetworkPolicy on either side forbids the connection.
+    pub(crate) fn keeps_out(&self, pod: &RunningPod) -> bool {
+        let mut directions = [Direction::Ingress, Direction::Egress].into_iter();
+        directions.any(|it| self.access.forbidding(self.target, &pod.metadata, it).is_some())
+    }
+
     pub(crate) fn users<'a>(&self, snapshot: &'a Snapshot) -> Vec<&'a RunningPod> {
         users(snapshot, self.service, self.port.port)
     }
@@ -106,9 +112,10 @@ pub(crate) fn users<'a>(
     clients(snapshot).filter(uses_port).collect()
 }
 
-/// Whether the pod has a connection, or a broker has logged one.
+/// Whether the pod has a connection, or a broker has logged one. It gets the benefit of the doubt if
+/// a broker didn't report its connections.
 pub(crate) fn has_connected(snapshot: &Snapshot, pod: &RunningPod) -> bool {
-    is_connected(snapshot, pod) || is_logged_since(snapshot, pod, None)
+    is_connected(snapshot, pod) || is_logged_since(snapshot, pod, None) || lacks_traffic(snapshot)
 }
 
 pub(crate) fn is_connected(snapshot: &Snapshot, pod: &RunningPod) -> bool {
@@ -120,13 +127,27 @@ pub(crate) fn is_logged_since(
     pod: &RunningPod,
     since: Option<Timestamp>,
 ) -> bool {
-    let mut lines = snapshot.running().flat_map(|broker| broker.untrusted_logs.current.lines());
-    lines.any(|line| pod.has_address_in(line) && stamp::time(line) >= since)
+    let mut accepted = snapshot.running().flat_map(|broker| &broker.accepted);
+    accepted.any(|(address, time)| pod.has_address_in(address) && *time >= since)
 }
 
-/// Whether anything but a plugin or a probe is connected.
-pub(crate) fn has_remote_clients(snapshot: &Snapshot) -> bool {
-    snapshot.applications.traffic.clients.keys().any(ClientId::is_remote)
+/// The clients that have logged in, apart from plugins and probes. Anyone can get refused.
+pub(crate) fn remote_clients(snapshot: &Snapshot) -> impl Iterator<Item = &ClientId> {
+    let clients = snapshot.applications.traffic.clients.iter();
+    clients
+        .filter(|(id, client)| id.is_remote() && client.connections + client.short_connections > 0)
+        .map(|(id, _)| id)
+}
+
+/// Whether every broker says that it has no such client.
+pub(crate) fn is_idle(snapshot: &Snapshot) -> bool {
+    remote_clients(snapshot).next().is_none() && !lacks_traffic(snapshot)
+}
+
+fn lacks_traffic(snapshot: &Snapshot) -> bool {
+    snapshot
+        .running()
+        .any(|it| it.probe.answer.is_none() || matches!(it.probe.traffic, Some(Err(_))))
 }
 
 /// Names the pods that can't get past the obstacle in `finding`.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::routes::{self, cutting_off, has_connected, has_remote_clients};
+use super::routes::{self, cutting_off, has_connected, is_idle};
 use crate::diagnosis::doctor::fixes::{self, Change};
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{ClientEffect, Finding, Fix};
@@ -157,7 +157,7 @@ fn other_pods(snapshot: &Snapshot, service: &Service) -> Option<Finding> {
 
     let mut ports = service.spec.ports.iter();
     let has_users = ports.any(|port| !routes::users(snapshot, service, port.port).is_empty());
-    if !are_brokers && (has_users || has_remote_clients(snapshot)) {
+    if !are_brokers && (has_users || routes::remote_clients(snapshot).next().is_some()) {
         finding.mark_failing(ClientEffect::Unreachable, []);
     }
     Some(finding)
@@ -204,7 +204,7 @@ fn no_address(snapshot: &Snapshot, service: &Service) -> Option<Finding> {
             "the controller rejects the Service",
         ])
         .fix(describe.note("its events show the reason"));
-    Some(finding.warning_if(!has_remote_clients(snapshot)))
+    Some(finding.warning_if(is_idle(snapshot)))
 }
 
 fn missing_ports(snapshot: &Snapshot, service: &Service) -> Vec<Finding> {
@@ -217,7 +217,7 @@ fn missing_ports(snapshot: &Snapshot, service: &Service) -> Vec<Finding> {
     let references = routes::clients(snapshot).flat_map(|pod| &pod.references);
 
     // Behind a service mesh, any connection could be the one that disproves an assumed port.
-    let is_idle = !has_remote_clients(snapshot);
+    let is_idle = is_idle(snapshot);
     let references = references.filter(|it| it.service == *name && (is_idle || !it.is_assumed));
     let mut ports: BTreeSet<u16> = references.map(|it| it.port).collect();
     ports.retain(|port| service.spec.ports.iter().all(|declared| declared.port != *port));
@@ -266,7 +266,7 @@ pub(crate) fn bypassed_proxy(snapshot: &Snapshot) -> Option<Finding> {
     let mut users: Vec<&RunningPod> =
         routes.iter().flat_map(|route| route.users(snapshot)).collect();
     users.retain(|pod| !has_connected(snapshot, pod) && !pod.workload.name.contains("proxy"));
-    if routes.is_empty() || (users.is_empty() && has_remote_clients(snapshot)) {
+    if routes.is_empty() || (users.is_empty() && !is_idle(snapshot)) {
         return None;
     }
 
