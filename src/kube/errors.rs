@@ -12,6 +12,7 @@ use crate::system::process::CommandOutput;
 use crate::text::{Command, Text, mqctl, text};
 
 pub(super) const NOT_RESPONDING: &str = "unable to connect to the server: it isn't responding";
+const EXEC_DENIED: &str = "a policy forbids exec: ";
 
 /// Builds the error for a failed command, quoting its stderr. `command` is a label such as `kubectl
 /// get`.
@@ -42,6 +43,31 @@ pub(super) fn explain(reply: &CommandOutput) -> Failure {
 /// Like `from_output`, for a single line of stderr.
 pub fn from_error_line(command: &str, line: &str) -> Failure {
     from_output(command, &CommandOutput::failed(line))
+}
+
+/// Restates a policy's rejection of `kubectl exec`. It's worded like the rejection of an object, but
+/// amounts to a missing permission.
+pub(super) fn restate_denied_exec(reply: CommandOutput) -> CommandOutput {
+    static DENIAL: LazyLock<Regex> = LazyLock::new(|| {
+        pattern(r"(?s)(admission webhook|ValidatingAdmissionPolicy) .* denied (the )?request.*")
+    });
+
+    match (DENIAL.find(&reply.stderr), container_error(&reply.stderr)) {
+        (Some(denial), None) => {
+            let words: Vec<&str> = denial.as_str().split_whitespace().collect();
+            CommandOutput::failed(&format!("{EXEC_DENIED}{}", words.join(" ")))
+        }
+        _ => reply,
+    }
+}
+
+/// Refuses a change if a policy is among the reasons why brokers couldn't be read. An access review
+/// doesn't know about policies.
+pub(crate) fn require_exec<'a>(mut reasons: impl Iterator<Item = &'a str>) -> Result<(), Failure> {
+    let Some(reason) = reasons.find(|reason| reason.starts_with(EXEC_DENIED)) else {
+        return Ok(());
+    };
+    Err(Failure { unchanged: true, ..Cause::ExecDenied.failure(reason) })
 }
 
 /// The error for an HTTP 403.
@@ -154,6 +180,7 @@ enum Cause {
     /// HTTP 401: the kube context's credentials are invalid or expired.
     Login,
     Forbidden,
+    ExecDenied,
     Context,
     /// There is no kube context, so kubectl connects to `localhost:8080`.
     NoContext,
@@ -167,7 +194,8 @@ enum Cause {
 
 /// The lowercase phrases that identify each cause. Order matters, because an error can also contain
 /// phrases from a later entry.
-const MARKERS: [(Cause, &[&str]); 14] = [
+const MARKERS: [(Cause, &[&str]); 15] = [
+    (Cause::ExecDenied, &[EXEC_DENIED]),
     (Cause::Sandboxed, &["/mqctl-kubeconfig: no such file", "/mqctl.sock: bind: "]),
     (Cause::HelmBusy, &["another operation (install/upgrade/rollback) is in progress"]),
     (
@@ -295,6 +323,7 @@ impl Cause {
             | Self::Admission
             | Self::Invalid
             | Self::Forbidden
+            | Self::ExecDenied
             | Self::Context
             | Self::NoContext
             | Self::Sandboxed
@@ -308,7 +337,7 @@ impl Cause {
                 ErrorKind::TimedOut
             }
             Self::Admission | Self::Context => ErrorKind::Mismatch,
-            Self::Forbidden | Self::Login => ErrorKind::PermissionDenied,
+            Self::Forbidden | Self::ExecDenied | Self::Login => ErrorKind::PermissionDenied,
             Self::Kubelet
             | Self::NoContext
             | Self::Unreachable
@@ -350,6 +379,9 @@ impl Cause {
                     format!("ask an administrator for {permission}, or use a different --context");
                 failure.hint(hint).code(ErrorCode::Rights)
             }
+            Self::ExecDenied => failure
+                .hint("ask an administrator for an exception, or use a different --context")
+                .code(ErrorCode::Rights),
             Self::Context => failure
                 .hint(Command::new(["kubectl", "config", "get-contexts"]))
                 .code(ErrorCode::Context),
@@ -387,6 +419,10 @@ impl Cause {
 
 /// Returns the permission that the API server reports as missing, such as `create pods/exec`.
 pub(crate) fn missing_permission(stderr: &str) -> Option<String> {
+    if let Some(policy) = stderr.strip_prefix(EXEC_DENIED) {
+        return Some(format!("create pods/exec ({policy})"));
+    }
+
     let (before, rest) = stderr.split_once(" resource \"")?;
     let (_, verb) = before.rsplit_once(" cannot ")?;
     Some(format!("{verb} {}", rest.split_once('"')?.0))

@@ -15,7 +15,7 @@ use super::target::{INSTANCE, Target};
 use crate::system::process::{CommandOutput, CommandSpec, Program, Retry, StdinPart};
 
 pub use super::errors::{container_error, from_error_line, from_output, kind_of, last_error_line};
-pub(crate) use super::errors::{error_lines, forbidden, missing_permission};
+pub(crate) use super::errors::{error_lines, forbidden, missing_permission, require_exec};
 pub use super::permissions::Permission;
 pub use super::version::{VersionInfo, Versions, version, versions};
 

@@ -386,6 +386,10 @@ impl<'a> Diagnosis<'a> {
         }
 
         let Snapshot { cluster, brokers, profile, .. } = self.snapshot;
+        if layer == Layer::Start && brokers.iter().any(|it| it.probe.has_unanswered_lookup) {
+            return Some("a DNS lookup timed out in a broker's pod");
+        }
+
         let reached = brokers.iter().map(BrokerSnapshot::reached).max();
         match cluster.stateful_set.as_ref().map(|set| set.replicas) {
             None if cluster.foreign_chart(profile).is_some() => {

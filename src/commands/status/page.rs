@@ -341,7 +341,7 @@ impl StatusReport<'_> {
             }
             (_, Some(backends)) => rabbitmq::not_tested(&backends).into(),
             (Some(true), None) if self.running().next().is_none() => {
-                "profile and Secret match; no broker responded".into()
+                "profile and Secret match; not compared with the brokers".into()
             }
             (Some(true), None) => "profile, Secret and brokers match".into(),
             (None, None) => "not compared with the brokers".into(),

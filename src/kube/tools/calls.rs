@@ -140,6 +140,8 @@ impl RemoteCall<'_> {
             return Ok((CommandOutput::failed(errors::NOT_RESPONDING), Outcome::Transient));
         }
         if !reply.success() {
+            let is_exec = ["exec", "--"].iter().all(|word| spec.args.iter().any(|arg| arg == word));
+            let reply = if is_exec { errors::restate_denied_exec(reply) } else { reply };
             let outcome = errors::outcome_of(&reply);
             return Ok((reply, outcome));
         }

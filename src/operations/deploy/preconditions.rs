@@ -58,6 +58,8 @@ pub(super) fn check_local(request: &ChangeRequest<'_>) -> Result<()> {
 /// See `check_local`.
 pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
     check_local(change)?;
+    let answers = change.next.answers.iter();
+    kubectl::require_exec(answers.filter_map(|(_, it)| Some(it.as_ref().err()?.as_str())))?;
 
     refuse(version_check::refused(change, change.next, change.compatibility))?;
     refuse(fatal_forecast(change))?;

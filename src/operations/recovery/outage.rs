@@ -122,6 +122,9 @@ impl Outage {
         let taken = Timestamp(context.now().as_second());
         let request = ReadRequest { release: &release, state: &state, saved: &saved, taken };
         let mut readings = read_brokers(context, &request)?;
+        if !permissions.is_empty() {
+            kubectl::require_exec(readings.failed.iter().map(|failed| failed.reason.as_str()))?;
+        }
 
         let mut health = None;
         if readings.evidence.healthy() {

@@ -50,7 +50,14 @@ is_stopped() ->
 -spec peers() -> #{reachable := [node()], up := [node()]}.
 peers() ->
     Members = lists:sort(mqctl_versions:members()),
-    Replies = lists:zip(Members, erpc:multicall(Members, rabbit, is_running, [], 3000)),
+    Ask = fun(Brokers) ->
+                  lists:zip(Brokers, erpc:multicall(Brokers, rabbit, is_running, [], 3000))
+          end,
+    First = Ask(Members),
+
+    %% A member that is still connected may only be busy.
+    Slow = [ Broker || {Broker, {error, {erpc, timeout}}} <- First, lists:member(Broker, nodes()) ],
+    Replies = lists:ukeymerge(1, Ask(Slow), First),
     Sharing =
         case mqctl_versions:uses_khepri() of
             true -> Members;

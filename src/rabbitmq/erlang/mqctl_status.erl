@@ -46,8 +46,15 @@ facts(Fields, Input) ->
                      || Field <- Fields ]).
 
 
+%% A booting broker is expected to lack facts, but in a running one a timeout is a failed read.
 if_available(Fact, Read, Placeholder) ->
-    mqctl_errors:optional(Fact, fun() -> mqctl_errors:or_else(Read, Placeholder) end, Placeholder).
+    case mqctl_errors:optional(Fact, fun() -> mqctl_errors:tolerate(Read) end, Placeholder) of
+        {'EXIT', {timeout, _Call}} ->
+            rabbit:is_running() andalso mqctl_errors:mark_unavailable(Fact, <<"timed out">>),
+            Placeholder;
+        {'EXIT', _} -> Placeholder;
+        Value -> Value
+    end.
 
 
 fact(node, _) ->

@@ -9,7 +9,8 @@ use serde_json::json;
 
 use crate::harness::amqp::{Broker, Kind};
 use crate::harness::environment::{Helm, MNESIA, OLD, image};
-use crate::harness::findings::codes;
+use crate::harness::family::Family;
+use crate::harness::findings::{DOCTOR, codes, problems};
 use crate::harness::messages::MESSAGES;
 use crate::harness::namespace::Namespace;
 use crate::harness::outage::eval;
@@ -37,6 +38,7 @@ pub(super) fn tests() -> Vec<Test> {
             3,
             first_boot_and_restarts,
         ),
+        test("no false alarm: slow DNS", Helm::Four, MNESIA, 1, slow_dns),
     ]
 }
 
@@ -228,4 +230,40 @@ fn first_boot_and_restarts(world: &mut World, alarms: &mut Alarms) {
     world.namespace.kubectl(&["rollout", "restart", "statefulset/mq"]);
     alarms
         .look_while(world, "a rolling restart", || anew(&world.namespace, &before, &world.pods()));
+}
+
+/// This chart sets `cluster_formation.k8s.host`. Only the broker's own pod has a slow resolver.
+fn slow_dns(world: &mut World, alarms: &mut Alarms) {
+    Family::Groundhog2k.set_chart(world);
+    world.install();
+
+    // The first name server never answers, so the resolver waits before it asks the cluster's.
+    let resolver = world.namespace.shell("mq-0", "cat /etc/resolv.conf");
+    let values = |key: &str| -> Vec<&str> {
+        let line = resolver.lines().find_map(|line| line.strip_prefix(key));
+        line.expect("a resolver setting").split_whitespace().collect()
+    };
+    let servers = ["192.0.2.53", values("nameserver")[0]];
+    let options = json!([{"name": "ndots", "value": "5"}, {"name": "timeout", "value": "1"}]);
+    let config = json!({"nameservers": servers, "searches": values("search"), "options": options});
+    let spec = json!({"dnsPolicy": "None", "dnsConfig": config});
+
+    let before = world.namespace.pods();
+    world.namespace.patch("statefulset/mq", &json!({"spec": {"template": {"spec": spec}}}));
+    world.namespace.until("the pod is replaced", BOOT, |it| anew(it, &before, &["mq-0"]));
+
+    // The runs overlap, which keeps the node busy.
+    let mut reports = Vec::new();
+    for _ in 0..10 {
+        let runs = [(); 5].map(|()| world.start(&DOCTOR));
+        reports.extend(runs.map(|run| run.wait(BOOT).json()));
+    }
+
+    alarms.looks = reports.len();
+    for report in reports {
+        let is_unchecked = report["notReached"].to_string().contains("container start");
+        if !problems(&report).is_empty() || report["verdict"] == "unhealthy" || !is_unchecked {
+            alarms.told.push(format!("slow DNS: {report:#}"));
+        }
+    }
 }

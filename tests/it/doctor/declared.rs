@@ -141,6 +141,30 @@ fn finds_broken_dns_at_any_moment_of_a_crash_loop() {
     }
 }
 
+const TIMED_OUT: &str = "@@ names\nkubernetes.default.svc cluster 124\nkubernetes.default cluster_formation.k8s.host 124\n@@ end";
+
+#[test]
+fn a_lookup_that_times_out_is_not_checked() {
+    let mut healthy = recorded_scenario("healthy-khepri");
+    healthy.answers("@@ end", TIMED_OUT);
+    assert_reports(&healthy, &[], "not checked: container start (a DNS lookup timed out");
+    assert!(!healthy.page().contains("DNS  "), "{}", healthy.page());
+
+    let mut deadlock = recorded_scenario("mnesia-orderedready-deadlock");
+    let codes = deadlock.codes();
+    deadlock.answers("@@ end", TIMED_OUT);
+    assert_reports(&deadlock, &codes, "× BOOT-MNESIA");
+}
+
+#[test]
+fn a_lookup_that_times_out_does_not_hide_the_brokers_own_failure() {
+    let mut scenario = recorded_scenario("healthy-khepri");
+    boots(&mut scenario, 2, 20);
+    scenario.probes[2] = TIMED_OUT.replace("cluster 124", "cluster 0");
+    scenario.logs[2] = NXDOMAIN.into();
+    assert!(scenario.page().contains("according to its log"), "{}", scenario.page());
+}
+
 #[test]
 fn a_restart_does_not_excuse_an_unresolved_name() {
     for restarts in [0, 3] {

@@ -248,7 +248,7 @@ fn shows_a_dash_for_unknown_numbers() {
 
       queues        -
       messages      -
-      credentials   profile and Secret match; no broker responded
+      credentials   profile and Secret match; not compared with the brokers
       last backup   none
       Next: mqctl doctor prodmq
     ");
@@ -272,7 +272,7 @@ fn reports_pods_that_cannot_start_as_down() {
 
       queues        -
       messages      -
-      credentials   profile and Secret match; no broker responded
+      credentials   profile and Secret match; not compared with the brokers
       last backup   none
       Next: mqctl doctor prodmq
     "#);

@@ -18,6 +18,7 @@ use crate::diagnosis::outage::evidence::read_brokers::{
 };
 use crate::diagnosis::outage::evidence::{long_log, unread};
 use crate::diagnosis::symptoms;
+use crate::error::{ErrorKind, kind_of};
 use crate::kube::kubectl;
 use crate::kube::objects;
 use crate::kube::objects::pod::{Pod, PodSpec};
@@ -26,7 +27,7 @@ use crate::kube::target::Target;
 use crate::live::applications::Addresses;
 use crate::live::boot_definitions::BootDefinitions;
 use crate::live::client_path::ClientPath;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::live::nodes;
 use crate::live::observe::events::EventScope;
 use crate::live::observe::readable::{Observation, Replies};
@@ -138,12 +139,18 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         snapshot.storage_classes = context.tools.local.unrecorded(fetch);
     }
     if !release.profile.users.is_empty() {
-        // A user who can't read the Secrets should still get all other findings.
-        let fetch = || {
-            user_logins::find_refused(&context.tools, release, &snapshot.cluster)
-                .unwrap_or_default()
-        };
-        snapshot.refused_users = context.tools.local.unrecorded(fetch);
+        let fetch = || user_logins::find_refused(&context.tools, release, &snapshot.cluster);
+        match context.tools.local.unrecorded(fetch) {
+            Ok(refused) => snapshot.refused_users = refused,
+            Err(error)
+                if matches!(kind_of(&error), ErrorKind::TimedOut | ErrorKind::Unreachable) =>
+            {
+                let read = Read::Other("the login test for `users`".to_owned());
+                snapshot.add_failed_reads(&[FailedRead::from_error(read, error)]);
+            }
+            // A user who can't read the Secrets should still get all other findings.
+            Err(_) => {}
+        }
     }
 
     investigate_trouble(context, &mut redactor, &mut snapshot);

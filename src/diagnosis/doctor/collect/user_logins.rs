@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
+use crate::error::{ErrorKind, Failure};
 use crate::kube::tools::Tools;
 use crate::live::credentials::binding_secret::BindingSecret;
 use crate::live::credentials::generated_passwords::GeneratedPasswords;
@@ -41,7 +42,8 @@ pub(super) fn find_refused(
     }
 
     let query = users::query(&profile.users, &Arc::new(passwords));
-    let report = query.ask(tools, &release.target, pod)?.map_err(anyhow::Error::msg)?;
+    let answer = query.ask(tools, &release.target, pod)?;
+    let report = answer.map_err(|reason| Failure::new(ErrorKind::Unreachable, reason))?;
 
     secrets.retain(|name, _| report.existing.iter().any(|user| user.name == *name && !user.login));
     Ok(secrets)

@@ -7,6 +7,7 @@ use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::symptoms;
 use crate::diagnosis::symptoms::{Symptom, SymptomSource};
+use crate::live::failed_read::Read;
 use crate::rabbitmq::log::digest::{covers, lasting_errors, readable};
 
 /// Shorter evidence could be part of an unrelated symptom by chance.
@@ -35,8 +36,10 @@ pub(crate) fn symptoms_of(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Vec<S
             .collect();
 
     // Kubernetes' own probes may show why mqctl got no response from a ready pod.
-    let has_tried = snapshot.failed_reads.iter().any(|it| it.missing_permission().is_none());
-    if has_tried && broker.pod.exists() && broker.probe.answer.is_none() {
+    let read = Read::Broker(broker.name().to_owned());
+    let mut failed = snapshot.failed_reads.iter();
+    let has_tried = failed.any(|it| it.read == read && it.missing_permission().is_none());
+    if has_tried && broker.probe.answer.is_none() {
         symptoms.extend(observed.warnings());
     }
     symptoms

@@ -168,10 +168,13 @@ peers() {
 # Prints the host, the reason for needing it, and getent's exit code. Skips IP addresses and unexpanded variables.
 look_up() { # HOST SOURCE
   case $1 in -* | *[!a-zA-Z0-9._-]*) return ;; *[a-zA-Z]*) ;; *) return ;; esac
-  # `hosts` would first try every search domain for IPv6, which hangs if there's no upstream DNS server.
-  timeout -k 1 3 getent ahosts "$1" >/dev/null 2>&1
+  resolve "$1" || resolve "$1"
   echo "$1 $2 $?"
 }
+
+# A resolver that gives up exits as if the name didn't exist, so its timeout has to be longer than ours.
+# `hosts` would first try every search domain for IPv6, which hangs if there's no upstream DNS server.
+resolve() { (RES_OPTIONS=timeout:5 && export RES_OPTIONS && timeout -k 1 3 getent ahosts "$1") >/dev/null 2>&1; }
 
 # Prints the key and the host of each setting that names a server. It reads the files, because a broker that can't boot may not
 # respond. The rest of a URL may be secret.

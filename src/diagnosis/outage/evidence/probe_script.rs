@@ -44,8 +44,10 @@ pub struct ProbeResult {
     /// The container's Erlang VMs, starting with the broker's.
     pub vms: Vec<Process>,
     pub open_files: Option<OpenFileLimits>,
-    /// The hostnames that were looked up in the container.
+    /// The lookups in the container that got an answer.
     pub lookups: Vec<Lookup>,
+    /// Another lookup timed out twice, which says nothing about its name.
+    pub has_unanswered_lookup: bool,
     /// The `search …` line from the container's `resolv.conf`.
     pub search_domains: String,
 }
@@ -103,7 +105,7 @@ impl OpenFileLimits {
 pub struct Lookup {
     pub source: HostSource,
     pub host: String,
-    pub result: Resolution,
+    pub is_found: bool,
 }
 
 /// Why a hostname has to resolve.
@@ -117,19 +119,12 @@ pub enum HostSource {
     Setting(String),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Resolution {
-    Found,
-    NotFound,
-    TimedOut,
-}
-
 impl Lookup {
     /// Parses a line such as `ldap.corp auth_ldap.servers.1 2`. Returns `None` if the lookup
-    /// couldn't run, as in an image without `getent`.
+    /// timed out, or the image has no `getent`.
     fn parse(line: &str) -> Option<Self> {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let [host, source, exit_code] = words[..] else { return None };
+        let [host, source, exit_code @ ("0" | "2")] = words[..] else { return None };
 
         let source = match source {
             "cluster" => HostSource::Cluster,
@@ -137,13 +132,7 @@ impl Lookup {
             "peer" => HostSource::Peer,
             key => HostSource::Setting(key.to_owned()),
         };
-        let result = match exit_code {
-            "0" => Resolution::Found,
-            "2" => Resolution::NotFound,
-            "124" | "143" => Resolution::TimedOut,
-            _ => return None,
-        };
-        Some(Self { source, host: host.to_owned(), result })
+        Some(Self { source, host: host.to_owned(), is_found: exit_code == "0" })
     }
 }
 
@@ -171,6 +160,9 @@ impl ProbeResult {
             vms,
             search_domains: section("resolver").to_owned(),
             lookups: section("names").lines().filter_map(Lookup::parse).collect(),
+            has_unanswered_lookup: section("names")
+                .lines()
+                .any(|line| matches!(line.rsplit(' ').next(), Some("124" | "137" | "143"))),
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::diagnosis::doctor::fixes::{self, Change};
 use crate::diagnosis::doctor::rules::dns;
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::{Finding, Fix, Severity};
-use crate::diagnosis::outage::evidence::probe_script::{HostSource, Lookup, Resolution};
+use crate::diagnosis::outage::evidence::probe_script::{HostSource, Lookup};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::live::state::PodState;
@@ -71,10 +71,7 @@ fn assess<'a>(
     broker: &'a BrokerSnapshot,
     lookup: &'a Lookup,
 ) -> Option<Unresolved<'a>> {
-    // One lost packet or a busy node is enough to make a lookup time out.
-    let is_fluke = lookup.result == Resolution::TimedOut
-        && (has_cluster_dns(broker) == Some(true) || broker.probe.has_timed_out);
-    if lookup.result == Resolution::Found || is_fluke || broker.pod.state == PodState::Terminating {
+    if lookup.is_found || broker.pod.state == PodState::Terminating {
         return None;
     }
 
@@ -143,7 +140,7 @@ fn is_in_use(broker: &BrokerSnapshot, lookup: &Lookup) -> bool {
     backend.is_some_and(|backend| enabled.any(|module| module.ends_with(backend)))
 }
 
-/// Between two crashes there's no container to look in, so the broker's own attempt has to do.
+/// Between two crashes, or if our lookup timed out, the broker's own attempt has to do.
 fn only_in_log(broker: &BrokerSnapshot) -> Option<Unresolved<'_>> {
     let host = failed_host(broker)?;
     if broker.probe.lookups.iter().any(|lookup| lookup.host == host) {
@@ -173,7 +170,7 @@ fn failed_host(broker: &BrokerSnapshot) -> Option<&str> {
 
 fn has_cluster_dns(broker: &BrokerSnapshot) -> Option<bool> {
     let lookup = broker.probe.lookups.iter().find(|lookup| lookup.source == HostSource::Cluster)?;
-    Some(lookup.result == Resolution::Found)
+    Some(lookup.is_found)
 }
 
 /// Tells a wrong name from a broken resolver, and adds the matching fix.
