@@ -281,13 +281,13 @@ fn rejects_adoption_without_evidence() {
     let secret = objects::secret(COOKIE, PASSWORD).to_string();
     let secret = secret.replace("\"password\"", "\"next-erlang-cookie\":\"bmV3\",\"password\"");
     cut_short.write(CREDENTIALS_SECRET, &secret);
-    assert_snapshot!(refused(&cut_short, &ADOPT), @"
+    assert_snapshot!(refused(&cut_short, &ADOPT), @r"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the Erlang cookie rotation for `prodmq` was interrupted; nothing was changed
-    hint: mqctl credentials rotate prodmq --cookie
-          # finishes it
     hint: mqctl abandon prodmq
           # abandons it
+    hint: mqctl credentials rotate prodmq --cookie
+          # finishes it
     see: mqctl explain UNFINISHED
     ");
 }
