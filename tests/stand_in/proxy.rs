@@ -149,7 +149,16 @@ impl Request<'_> {
 
         let output = self.call(namespace, &args)?;
         let items = objects_of_kind(&output, &singular(kind));
-        Ok(items.map_or(output, |items| json!({"items": items}).to_string()))
+        Ok(items.map_or(output, |items| self.page(&items).to_string()))
+    }
+
+    /// The token for a page is the index of its first item.
+    fn page(&self, items: &[Value]) -> Value {
+        let number = |key| self.parameter(key)?.parse::<usize>().ok();
+        let start = number("continue").unwrap_or(0);
+        let end = number("limit").map_or(items.len(), |limit| items.len().min(start + limit));
+        let next = if end < items.len() { end.to_string() } else { String::new() };
+        json!({"metadata": {"continue": next}, "items": items[start..end]})
     }
 
     /// The logs of all pods are stored with `kubectl logs --prefix` prefixes.

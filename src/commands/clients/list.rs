@@ -15,7 +15,7 @@ use crate::diagnosis::doctor::snapshot::client_log;
 use crate::error::exit_code::ExitCode;
 use crate::kube::kubectl;
 use crate::kube::target::Target;
-use crate::live::applications::Applications;
+use crate::live::applications::{Addresses, Applications, PodScan};
 use crate::live::failed_read::FailedRead;
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::LOG_LINES;
@@ -64,6 +64,10 @@ pub(super) fn run(args: &ClientsListArgs, context: &Context) -> Result<ExitCode>
         if applications.traffic.count(Counter::RefusedLogins).total > 0 {
             let refused = fetch_refused_logins(context, release, &applications.brokers)?;
             applications.traffic.add_logged_refusals(refused);
+
+            let scan = PodScan::begin(&context.tools, &release.target);
+            applications.addresses =
+                Addresses::of_clients(&context.tools, scan, &applications.traffic);
         }
 
         let frame = if context.json() {

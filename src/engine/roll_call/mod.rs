@@ -4,6 +4,7 @@
 //! Ready brokers are only half of a restart. A client that doesn't reconnect leaves its queues
 //! without a consumer, and nobody will notice until they fill up.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Once;
 use std::time::Duration;
@@ -16,11 +17,12 @@ use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::Metadata;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::live::applications::{Addresses, Applications};
+use crate::live::applications::{Addresses, Applications, PodScan, Source, Wanted, Workload};
 use crate::live::journal::SavedClients;
-use crate::rabbitmq::traffic::{Part, QueueSelection, TrafficQuery};
+use crate::rabbitmq::traffic::{Part, QueueSelection, Traffic, TrafficQuery};
 use crate::system::clock;
 use crate::system::timestamp::Timestamp;
 use crate::text::plurals::count;
@@ -79,7 +81,10 @@ impl RollCall {
             return None;
         }
 
-        before.applications.addresses = Addresses::fetch(context, &plan.target);
+        let omitted = saved.as_ref().map(|saved| saved.omitted).filter(|omitted| *omitted > 0);
+        let earlier = saved.map(Attendance::restore);
+        before.applications.addresses =
+            find_pods(context, plan, &before.applications.traffic, &earlier);
         if before.needs_second_look() {
             let pause = Duration::from_secs(roster::SETTLED_AFTER).min(limit(context, plan));
             clock::interruptible_sleep(pause, &|| context.interrupted());
@@ -88,11 +93,9 @@ impl RollCall {
             }
         }
 
-        let omitted = saved.as_ref().map(|saved| saved.omitted).filter(|omitted| *omitted > 0);
         let gap = gap.or_else(|| {
             Some(format!("the journal has no record of {}", count(omitted?, "client")))
         });
-        let earlier = saved.map(Attendance::restore);
         Some(Self { before, earlier, gap, is_due: false, last: Reconnections::default() })
     }
 
@@ -185,16 +188,18 @@ impl RollCall {
             with_gap(Applications::ask_members(context, target, &names.pods, &query));
         self.note_work(&now);
 
-        // As long as everyone is there, it doesn't matter which pods have come or gone.
+        // As long as the same clients are there, it doesn't matter which pods have come or gone.
         let before = &self.before.applications;
         now.addresses = before.addresses.clone();
         let reconnections = self.compare(context, &now, target);
         let is_complete = reconnections.missing.is_empty() && reconnections.unconfirmed.is_empty();
-        if is_complete && !now.brokers.is_empty() {
+        let are_known = Wanted::clients(&before.traffic).includes(&Wanted::clients(&now.traffic));
+        if is_complete && are_known && !now.brokers.is_empty() {
             return Some(reconnections);
         }
 
-        now.addresses = Addresses::fetch(context, target);
+        now.addresses =
+            find_pods(context, plan, &now.traffic, self.earlier.iter().chain([&self.before]));
         if now.addresses.sees_less_than(&before.addresses) && !now.brokers.is_empty() {
             return Some(Reconnections::unknown("their pods could not be listed".to_owned()));
         }
@@ -222,6 +227,34 @@ impl RollCall {
             attendance.note_work(&now.traffic);
         }
     }
+}
+
+/// Finds the brokers' pods, the clients' pods, and all pods of the workloads that attended earlier.
+fn find_pods<'a>(
+    context: &Context,
+    plan: &Plan,
+    traffic: &Traffic,
+    attendances: impl IntoIterator<Item = &'a Attendance>,
+) -> Addresses {
+    let mut workloads = BTreeSet::new();
+    for Attendance { applications, .. } in attendances {
+        for id in applications.traffic.clients.keys() {
+            if let Source::Pod { workload, .. } = applications.addresses.source(&id.address) {
+                workloads.insert(workload);
+            }
+        }
+    }
+
+    let clients = Wanted::clients(traffic);
+    let is_broker = |pod: &Metadata| {
+        pod.namespace == plan.target.namespace && plan.names.pods.contains(&pod.name)
+    };
+    let found = PodScan::begin(&context.tools, &plan.target).find(&context.tools, |pod| {
+        clients.matches(pod)
+            || is_broker(&pod.metadata)
+            || workloads.contains(&Workload::of_pod(&pod.metadata))
+    });
+    Addresses::new(&found)
 }
 
 /// `--timeout` is usually meant for slow brokers, so it can only shorten this wait.

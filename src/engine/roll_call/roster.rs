@@ -75,7 +75,8 @@ pub(super) fn compare(
         let (remaining, successors): (Vec<&Member<'_>>, usize) = match application {
             Application::Workload(workload) => {
                 let remaining = members.iter().filter(|(pod, _)| now.addresses.expects(pod));
-                let successors = now.addresses.new_pods(workload, &before.addresses);
+                let successors =
+                    now.addresses.new_pods(workload, &before.addresses, attendance.time);
                 (remaining.map(|(_, member)| member).collect(), successors)
             }
             Application::User(_) => (members.values().collect(), 0),

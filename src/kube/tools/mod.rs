@@ -19,6 +19,8 @@ use crate::system::parallel::{self, lock};
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program, Retry};
 use crate::system::secret::SecretStore;
 
+pub(crate) use reads::Listing;
+
 mod calls;
 mod reads;
 

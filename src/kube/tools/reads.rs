@@ -1,5 +1,6 @@
 //! The requests that go through the connection's proxy instead of starting a process.
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -19,6 +20,9 @@ use crate::text::printable::one_line;
 /// Enough to read a release in one round trip, and well below the API server's limits.
 const MAX_REQUESTS: usize = 32;
 
+/// A pod can take 25 kB, so this keeps a response to a few megabytes.
+const PAGE_SIZE: usize = 250;
+
 /// The kinds that keep their `managedFields`, which tell an edit from an admission policy's
 /// rewrite.
 const WITH_MANAGERS: [&str; 3] = ["RabbitmqCluster", "Service", "StatefulSet"];
@@ -26,6 +30,21 @@ const WITH_MANAGERS: [&str; 3] = ["RabbitmqCluster", "Service", "StatefulSet"];
 #[derive(Deserialize)]
 struct List<T> {
     items: Vec<T>,
+    #[serde(default)]
+    metadata: ListMetadata,
+}
+
+#[derive(Default, Deserialize)]
+struct ListMetadata {
+    /// The token for the next page, or empty after the last one.
+    #[serde(default, rename = "continue")]
+    next: String,
+}
+
+/// A list whose first page has been read.
+pub(crate) struct Listing<T> {
+    query: Query,
+    page: List<T>,
 }
 
 impl Tools {
@@ -55,29 +74,60 @@ impl Tools {
     /// Reads a list that may have thousands of objects, keeping only the fields of `T`. The query
     /// must be for a single kind.
     pub(crate) fn read_large<T: DeserializeOwned>(&self, query: &Query) -> Result<Vec<T>, Reason> {
-        let started = Stopwatch::start();
-        let items = self.connected(&query.target, |connection| {
-            list(connection, connection.resource(&query.subjects[0])?.path(query, None)?)
-        });
-        self.trace(&query.command(), items.is_ok(), started);
-        items
+        self.finish_list(self.begin_list(query.clone())?, |_| true)
     }
 
-    /// Lists a kind in all namespaces, falling back to the target's and then to nothing. Also returns
-    /// why the list doesn't cover the whole cluster, if it doesn't.
-    pub(crate) fn list_everywhere<T: DeserializeOwned>(
+    /// Begins to list a kind in all namespaces, falling back to the target's. Also returns why the
+    /// list doesn't cover the whole cluster, if it doesn't.
+    pub(crate) fn begin_list_everywhere<T: DeserializeOwned>(
         &self,
         target: &Target,
         kind: &str,
-    ) -> (Vec<T>, Option<Reason>) {
+    ) -> (Option<Listing<T>>, Option<Reason>) {
         let query = kubectl::list_all(target, kind);
-        match self.read_large(&query.clone().in_namespace(None)) {
-            Ok(items) => (items, None),
-            Err(reason) => match self.read_large(&query) {
-                Ok(items) => (items, Some(reason)),
-                Err(reason) => (Vec::new(), Some(reason)),
+        match self.begin_list(query.clone().in_namespace(None)) {
+            Ok(listing) => (Some(listing), None),
+            Err(reason) => match self.begin_list(query) {
+                Ok(listing) => (Some(listing), Some(reason)),
+                Err(reason) => (None, Some(reason)),
             },
         }
+    }
+
+    fn begin_list<T: DeserializeOwned>(&self, query: Query) -> Result<Listing<T>, Reason> {
+        Ok(Listing { page: self.read_page(&query, "")?, query })
+    }
+
+    /// Reads the remaining pages one at a time, and drops the unwanted objects as it goes.
+    pub(crate) fn finish_list<T: DeserializeOwned>(
+        &self,
+        Listing { query, mut page }: Listing<T>,
+        is_wanted: impl Fn(&T) -> bool,
+    ) -> Result<Vec<T>, Reason> {
+        let mut wanted = Vec::new();
+        loop {
+            wanted.extend(page.items.into_iter().filter(&is_wanted));
+            if page.metadata.next.is_empty() {
+                return Ok(wanted);
+            }
+            page = self.read_page(&query, &page.metadata.next)?;
+        }
+    }
+
+    fn read_page<T: DeserializeOwned>(
+        &self,
+        query: &Query,
+        token: &str,
+    ) -> Result<List<T>, Reason> {
+        let started = Stopwatch::start();
+        let page = self.connected(&query.target, |connection| {
+            let path = connection.resource(&query.subjects[0])?.path(query, None)?;
+            let separator = if path.contains('?') { '&' } else { '?' };
+            let token = utf8_percent_encode(token, NON_ALPHANUMERIC);
+            list(connection, format!("{path}{separator}limit={PAGE_SIZE}&continue={token}"))
+        });
+        self.trace(&query.command(), page.is_ok(), started);
+        page
     }
 
     /// Reads the last lines that the target's container, or its predecessor, logged in this pod.
@@ -180,7 +230,7 @@ fn read_subject(
     let path = resource.path(query, name)?;
 
     let mut objects: Vec<serde_json::Map<String, Value>> = match name {
-        None => list(connection, path)?,
+        None => list(connection, path)?.items,
         Some(_) => match connection.request(&Request::get(path)) {
             Read::Found(object) => vec![object],
             Read::Absent => return Ok(Read::Absent),
@@ -203,9 +253,9 @@ fn read_subject(
     Ok(Read::Found(objects.into_iter().map(Value::Object).collect()))
 }
 
-fn list<T: DeserializeOwned>(connection: &Connection, path: String) -> Result<Vec<T>, Reason> {
+fn list<T: DeserializeOwned>(connection: &Connection, path: String) -> Result<List<T>, Reason> {
     match connection.request::<List<T>>(&Request::get(path)) {
-        Read::Found(list) => Ok(list.items),
+        Read::Found(list) => Ok(list),
         // Even in a namespace that doesn't exist, the API server returns an empty list.
         Read::Absent => Err(Reason::Failed(errors::unreachable("the response wasn't a list"))),
         Read::Unknown(reason) => Err(reason),

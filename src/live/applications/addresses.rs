@@ -5,8 +5,10 @@ use std::net::IpAddr;
 
 use super::Workload;
 use super::listed_pod::{ListedPod, Startup};
-use crate::context::Context;
-use crate::kube::target::Target;
+use super::pod_scan::{FoundPods, PodScan};
+use crate::kube::tools::Tools;
+use crate::rabbitmq::traffic::Traffic;
+use crate::system::timestamp::Timestamp;
 
 /// What an address belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,51 +41,87 @@ impl Source {
     }
 }
 
-/// Pod and node addresses.
+/// The addresses to look up.
+#[derive(Default)]
+pub(crate) struct Wanted(BTreeSet<IpAddr>);
+
+impl Wanted {
+    pub(crate) fn clients(traffic: &Traffic) -> Self {
+        Self(traffic.clients.keys().filter_map(|id| parse(&id.address)).collect())
+    }
+
+    /// Adds anything that looks like an address, with or without a port.
+    pub(crate) fn add_mentioned(&mut self, text: &str) {
+        let words = text.split(|c: char| !c.is_ascii_hexdigit() && c != '.' && c != ':');
+        for word in words.filter(|word| word.len() > 2).map(|word| word.trim_end_matches('.')) {
+            let without_port = word.rsplit_once(':').map(|(host, _)| host);
+            self.0.extend(word.split(':').chain([word]).chain(without_port).filter_map(parse));
+        }
+    }
+
+    pub(crate) fn includes(&self, other: &Self) -> bool {
+        self.0.is_superset(&other.0)
+    }
+
+    /// Whether the pod or its node has one of the addresses.
+    pub(crate) fn matches(&self, pod: &ListedPod) -> bool {
+        let addresses = pod.status.ips.iter().map(|it| &it.ip).chain([&pod.status.host_ip]);
+        addresses.filter_map(|address| parse(address)).any(|address| self.0.contains(&address))
+    }
+}
+
+/// Pod and node addresses. It only knows about the pods that were looked for.
 #[derive(Clone, Debug, Default)]
 pub struct Addresses {
     sources: BTreeMap<IpAddr, Source>,
-    /// Whether pods were listed in all namespaces.
+    /// Whether all namespaces were searched.
     pub is_complete: bool,
+    /// Whether at least the release's namespace was searched.
+    is_read: bool,
     /// The pods that should be running, including failed ones, keyed by `NAMESPACE/POD`.
-    unfinished: BTreeMap<String, Workload>,
-    /// Keyed by `NAMESPACE/POD`.
-    startups: BTreeMap<String, Startup>,
+    unfinished: BTreeMap<String, UnfinishedPod>,
+}
+
+#[derive(Clone, Debug)]
+struct UnfinishedPod {
+    workload: Workload,
+    created: Option<Timestamp>,
+    startup: Option<Startup>,
 }
 
 impl Addresses {
-    /// Lists pods in all namespaces, falling back to the release's namespace.
-    pub(crate) fn fetch(context: &Context, target: &Target) -> Self {
-        let (pods, gap) = context.tools.list_everywhere(target, "pods");
-        Self::new(&pods, gap.is_none())
+    /// Finds out who is behind each client's address.
+    pub(crate) fn of_clients(tools: &Tools, scan: PodScan, traffic: &Traffic) -> Self {
+        let wanted = Wanted::clients(traffic);
+        Self::new(&scan.find(tools, |pod| wanted.matches(pod)))
     }
 
-    pub(in crate::live) fn new(pods: &[ListedPod], is_complete: bool) -> Self {
+    pub(crate) fn new(found: &FoundPods) -> Self {
+        let pods = found.pods.as_deref().unwrap_or_default();
         Self {
             sources: sources(pods),
-            is_complete,
+            is_complete: found.gap.is_none(),
+            is_read: found.pods.is_some(),
             unfinished: unfinished(pods),
-            startups: pods
-                .iter()
-                .filter_map(|pod| Some((pod.full_name(), pod.startup()?)))
-                .collect(),
         }
     }
 
     /// Adds a pod that an earlier run saw at this address.
     pub(crate) fn remember(&mut self, address: &str, name: String, workload: Workload) {
-        self.unfinished.insert(name.clone(), workload.clone());
+        let pod = UnfinishedPod { workload: workload.clone(), created: None, startup: None };
+        self.unfinished.insert(name.clone(), pod);
         self.sources
             .extend(parse(address).map(|address| (address, Source::Pod { name, workload })));
     }
 
     /// The workload's pods that should be running.
     pub(crate) fn pods_of(&self, workload: &Workload) -> impl Iterator<Item = &str> {
-        self.unfinished.iter().filter(move |(_, of)| *of == workload).map(|(pod, _)| pod.as_str())
+        let pods = self.unfinished.iter().filter(move |(_, pod)| pod.workload == *workload);
+        pods.map(|(name, _)| name.as_str())
     }
 
     pub(crate) fn startup(&self, pod: &str) -> Option<Startup> {
-        self.startups.get(pod).copied()
+        self.unfinished.get(pod)?.startup
     }
 
     pub fn source(&self, address: &str) -> &Source {
@@ -124,17 +162,19 @@ impl Addresses {
         self.unfinished.contains_key(pod)
     }
 
-    /// How many pods a workload has gained since an earlier snapshot. Jobs don't count, because a
-    /// new run doesn't replace the previous one.
-    pub(crate) fn new_pods(&self, workload: &Workload, earlier: &Self) -> usize {
-        let pods = self.unfinished.iter().filter(|(_, of)| *of == workload && !of.is_job());
-        pods.filter(|(pod, _)| !earlier.expects(pod)).count()
+    /// How many pods a workload has gained since an earlier snapshot, which was taken at `time`. Jobs
+    /// don't count, because a new run doesn't replace the previous one.
+    pub(crate) fn new_pods(&self, workload: &Workload, earlier: &Self, time: Timestamp) -> usize {
+        // The snapshot lacks the pods that weren't connected.
+        let is_older =
+            |pod: &str| self.unfinished[pod].created.is_some_and(|created| created < time);
+        let pods = self.pods_of(workload).filter(|_| !workload.is_job());
+        pods.filter(|pod| !earlier.expects(pod) && !is_older(pod)).count()
     }
 
     /// Whether a read that worked for the earlier snapshot failed this time.
     pub(crate) fn sees_less_than(&self, earlier: &Self) -> bool {
-        (earlier.is_complete && !self.is_complete)
-            || (self.sources.is_empty() && !earlier.sources.is_empty())
+        (earlier.is_complete && !self.is_complete) || (earlier.is_read && !self.is_read)
     }
 }
 
@@ -162,7 +202,7 @@ fn sources(pods: &[ListedPod]) -> BTreeMap<IpAddr, Source> {
     sources
 }
 
-fn unfinished(pods: &[ListedPod]) -> BTreeMap<String, Workload> {
+fn unfinished(pods: &[ListedPod]) -> BTreeMap<String, UnfinishedPod> {
     fn job_of(pod: &ListedPod) -> Option<(&str, &str)> {
         let job = pod.metadata.owner_references.iter().find(|owner| owner.kind == "Job")?;
         Some((&pod.metadata.namespace, &job.name))
@@ -176,5 +216,25 @@ fn unfinished(pods: &[ListedPod]) -> BTreeMap<String, Workload> {
     };
 
     let others = others.into_iter().filter(|pod| !was_retried(pod));
-    others.map(|pod| (pod.full_name(), Workload::of_pod(&pod.metadata))).collect()
+    let describe = |pod: &ListedPod| UnfinishedPod {
+        workload: Workload::of_pod(&pod.metadata),
+        created: Timestamp::read(&pod.metadata.creation_timestamp),
+        startup: pod.startup(),
+    };
+    others.map(|pod| (pod.full_name(), describe(pod))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_the_addresses_in_a_log() {
+        let mut wanted = Wanted::default();
+        wanted.add_mentioned(
+            "08:00:01.2 <0.1.0> (10.0.0.1:4000 -> [fd00::2]:5672) from ::ffff:10.0.0.3:80, peer:10.0.0.4.",
+        );
+        let expected = ["10.0.0.1", "fd00::2", "10.0.0.3", "10.0.0.4"];
+        assert_eq!(wanted.0, expected.into_iter().filter_map(parse).collect());
+    }
 }

@@ -1,9 +1,11 @@
 //! Any pod in the cluster, with only what it takes to recognize a client.
 
-use serde::Deserialize;
+use std::collections::BTreeMap;
 
-use crate::kube::objects::Metadata;
+use serde::{Deserialize, Deserializer};
+
 use crate::kube::objects::pod::{ContainerStatus, PodAddress};
+use crate::kube::objects::{Metadata, Owner};
 use crate::system::timestamp::Timestamp;
 use crate::system::units;
 
@@ -22,6 +24,7 @@ pub(crate) enum Startup {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct ListedPod {
+    #[serde(deserialize_with = "brief_metadata")]
     pub(crate) metadata: Metadata,
     pub(crate) spec: ListedSpec,
     pub(crate) status: ListedStatus,
@@ -63,6 +66,31 @@ pub(crate) struct ListedStatus {
     pub(crate) ips: Vec<PodAddress>,
     #[serde(rename = "containerStatuses")]
     pub(crate) containers: Vec<ContainerStatus>,
+}
+
+/// Skips the annotations and managed fields, which can be far larger than the rest of a pod.
+fn brief_metadata<'de, D: Deserializer<'de>>(input: D) -> Result<Metadata, D::Error> {
+    #[derive(Default, Deserialize)]
+    #[serde(default, rename_all = "camelCase")]
+    struct Brief {
+        name: String,
+        namespace: String,
+        creation_timestamp: String,
+        deletion_timestamp: Option<String>,
+        labels: BTreeMap<String, String>,
+        owner_references: Vec<Owner>,
+    }
+
+    let brief = Brief::deserialize(input)?;
+    Ok(Metadata {
+        name: brief.name,
+        namespace: brief.namespace,
+        creation_timestamp: brief.creation_timestamp,
+        deletion_timestamp: brief.deletion_timestamp,
+        labels: brief.labels,
+        owner_references: brief.owner_references,
+        ..Metadata::default()
+    })
 }
 
 impl ListedPod {

@@ -16,17 +16,21 @@ use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::rabbitmq::traffic::{ClientId, Part, Sample, Traffic, TrafficQuery};
 use crate::rabbitmq::{broker, pod_of};
+use crate::system::parallel;
 use crate::text::mqctl;
 use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
 use crate::ui::page::Page;
 
+pub(crate) use addresses::Wanted;
 pub use addresses::{Addresses, Source};
 pub(crate) use listed_pod::Startup;
+pub(crate) use pod_scan::PodScan;
 pub use workload::Workload;
 
 mod addresses;
 pub(super) mod listed_pod;
+mod pod_scan;
 mod workload;
 
 pub const NO_STATISTICS: &str = "per-client statistics are off, so publishers and loops can't be detected; enable the \
@@ -43,7 +47,7 @@ pub struct Applications {
 }
 
 impl Applications {
-    /// Queries all brokers in parallel. If the query includes connections, also lists the pods.
+    /// Queries all brokers in parallel. If the query includes connections, also finds their pods.
     ///
     /// # Errors
     /// No broker responds.
@@ -53,19 +57,21 @@ impl Applications {
         query: &TrafficQuery<'_>,
     ) -> Result<Self> {
         let Release { target, names, .. } = release;
-        let (applications, addresses) = std::thread::scope(|scope| {
-            let has_connections = query.parts.contains(&Part::Connections);
-            let addresses =
-                has_connections.then(|| scope.spawn(|| Addresses::fetch(context, target)));
-            let applications = Self::ask_members(context, target, &names.pods, query);
-            (applications, addresses.and_then(|thread| thread.join().ok()).unwrap_or_default())
-        });
+        let has_connections = query.parts.contains(&Part::Connections);
+        let (scan, applications) = parallel::both(
+            || has_connections.then(|| PodScan::begin(&context.tools, target)),
+            || Self::ask_members(context, target, &names.pods, query),
+        );
 
-        let applications = applications?;
+        let mut applications = applications?;
         if applications.brokers.is_empty() {
             return Err(no_answer(context, release, &applications.failed));
         }
-        Ok(Self { addresses, ..applications })
+        if let Some(scan) = scan {
+            applications.addresses =
+                Addresses::of_clients(&context.tools, scan, &applications.traffic);
+        }
+        Ok(applications)
     }
 
     /// Queries the brokers in these pods, without resolving addresses.

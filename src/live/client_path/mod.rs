@@ -7,7 +7,7 @@ use regex::Regex;
 use serde::Deserialize;
 
 use super::applications::listed_pod::{ListedContainer, ListedPod};
-use super::applications::{Addresses, Workload};
+use super::applications::{Addresses, PodScan, Wanted, Workload};
 use super::failed_read::FailedRead;
 use crate::context::Context;
 use crate::kube::kubectl;
@@ -42,7 +42,7 @@ pub struct ClientPath {
     pub(crate) policies: Vec<NetworkPolicy>,
     /// Only read if there are policies.
     pub(crate) namespaces: Vec<Metadata>,
-    /// The running pods, including the brokers.
+    /// The running pods that name a Service, are selected by one, or have been seen by a broker.
     pub(crate) pods: Vec<RunningPod>,
     pub(crate) failed: Vec<FailedRead>,
 }
@@ -76,20 +76,25 @@ struct Namespace {
 }
 
 impl ClientPath {
-    /// The same list of pods also says who is behind each address. None of this goes into a bundle.
-    pub(crate) fn fetch(context: &Context, target: &Target) -> (Self, Addresses) {
+    /// Leaves the pods to [`Self::add_pods`]. None of this goes into a bundle.
+    pub(crate) fn fetch(context: &Context, target: &Target) -> (Self, PodScan) {
         let tools = &context.tools;
         let list = |kind| kubectl::list_all(target, kind);
         let read_routes =
             || (tools.read_large(&list("services")), tools.read_large(&list("ingresses")));
-        let read_policies = || tools.list_everywhere(target, "networkpolicies");
-        let (((services, ingresses), (policies, policy_gap)), (pods, pod_gap)) = parallel::both(
+        let read_policies = || {
+            let (listing, gap) = tools.begin_list_everywhere(target, "networkpolicies");
+            match listing.map(|listing| tools.finish_list(listing, |_| true)).transpose() {
+                Ok(policies) => (policies.unwrap_or_default(), gap),
+                Err(reason) => (Vec::new(), Some(reason)),
+            }
+        };
+        let (((services, ingresses), (policies, policy_gap)), scan) = parallel::both(
             || parallel::both(read_routes, read_policies),
-            || tools.list_everywhere::<ListedPod>(target, "pods"),
+            || PodScan::begin(tools, target),
         );
 
-        let has_all_pods = pod_gap.is_none();
-        let namespaces = if has_all_pods && !policies.is_empty() {
+        let namespaces = if scan.spans_namespaces() && !policies.is_empty() {
             tools.read_large::<Namespace>(&list("namespaces"))
         } else {
             Ok(Vec::new())
@@ -99,11 +104,10 @@ impl ClientPath {
             ("services", services.as_ref().err()),
             ("ingresses", ingresses.as_ref().err()),
             ("networkpolicies", policy_gap.as_ref()),
-            ("pods", pod_gap.as_ref()),
             ("namespaces", namespaces.as_ref().err()),
         ];
         let failed = gaps.iter().filter_map(|&(kind, gap)| FailedRead::of_optional(kind, gap?));
-        let mut path = Self {
+        let path = Self {
             failed: failed.collect(),
             services: services.unwrap_or_default(),
             ingresses: ingresses.unwrap_or_default(),
@@ -111,12 +115,31 @@ impl ClientPath {
             namespaces: namespaces.into_iter().flatten().map(|it| it.metadata).collect(),
             pods: Vec::new(),
         };
+        (path, scan)
+    }
 
-        let addresses = Addresses::new(&pods, has_all_pods);
-        let running =
-            pods.into_iter().filter(|it| it.status.phase == "Running" && !it.is_finished());
-        path.pods = running.map(|pod| RunningPod::new(pod, &path.services)).collect();
-        (path, addresses)
+    /// Also returns who is behind the addresses that the brokers have `seen`.
+    pub(crate) fn add_pods(
+        &mut self,
+        context: &Context,
+        scan: PodScan,
+        seen: &Wanted,
+    ) -> Addresses {
+        let is_selected = |pod: &Metadata| {
+            self.services.iter().any(|it| it.metadata.namespace == pod.namespace && it.selects(pod))
+        };
+        let found = scan.find(&context.tools, |pod| {
+            seen.matches(pod)
+                || is_selected(&pod.metadata)
+                || !references(pod, &self.services).is_empty()
+        });
+        let addresses = Addresses::new(&found);
+        self.failed.extend(found.gap.and_then(|gap| FailedRead::of_optional("pods", &gap)));
+
+        let pods = found.pods.into_iter().flatten();
+        let running = pods.filter(|it| it.status.phase == "Running" && !it.is_finished());
+        self.pods = running.map(|pod| RunningPod::new(pod, &self.services)).collect();
+        addresses
     }
 
     /// Reads only the Services and policies in the release's namespace. A forbidden read counts as

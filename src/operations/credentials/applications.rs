@@ -11,7 +11,7 @@ use anyhow::Result;
 use crate::context::Context;
 use crate::engine::Plan;
 use crate::live::Live;
-use crate::live::applications::{Addresses, Applications, Source, Workload};
+use crate::live::applications::{Addresses, Applications, PodScan, Source, Workload};
 use crate::live::credentials::secret_readers::{self, SecretKey};
 use crate::rabbitmq::traffic::{Part, QueueSelection, TrafficQuery};
 use crate::text::printable::one_line;
@@ -110,7 +110,8 @@ fn connected_as(
         return (BTreeSet::new(), false);
     }
 
-    let addresses = Addresses::fetch(context, live.target());
+    let scan = PodScan::begin(&context.tools, live.target());
+    let addresses = Addresses::of_clients(&context.tools, scan, &connected.traffic);
     let (mut workloads, mut has_others) = (BTreeSet::new(), false);
     for client in user_clients {
         match addresses.source(&client.address) {

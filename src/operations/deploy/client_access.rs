@@ -16,7 +16,7 @@ use crate::helm::manifest_diff::ChangeKind;
 use crate::kube::objects::Metadata;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::network_policy::Direction::Ingress;
-use crate::live::applications::Applications;
+use crate::live::applications::{Applications, Wanted};
 use crate::live::client_path::{Access, ClientPath, RenderedPath, RunningPod, Unreachable};
 use crate::live::rendered::RenderedRelease;
 use crate::live::state::Existence;
@@ -132,9 +132,10 @@ fn find_cut_off(
     if ports.is_empty() {
         return Vec::new();
     }
-    let (live, _) = ClientPath::fetch(context, &release.target);
+    let (mut live, scan) = ClientPath::fetch(context, &release.target);
     let traffic =
         Applications::fetch(context, release, &removals::QUERY).unwrap_or_default().traffic;
+    live.add_pods(context, scan, &Wanted::clients(&traffic));
     let paths = revisions.each_ref().map(|it| RenderedPath::new(&live, release, it));
     let [Some(before), Some(after)] = paths.each_ref().map(|it| Some(it.as_ref()?.access())) else {
         return Vec::new();

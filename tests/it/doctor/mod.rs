@@ -15,6 +15,7 @@ mod guesses;
 mod healthy;
 mod khepri_migration;
 mod known_messages;
+mod large_cluster;
 mod lasting_fixes;
 mod latent_problems;
 mod nodes;

@@ -140,6 +140,14 @@ fn a_new_pod_has_to_take_over() {
 }
 
 #[test]
+fn an_older_pod_that_was_never_connected_does_not_have_to_take_over() {
+    let mut idle = mailer_pod(2);
+    idle["metadata"]["creationTimestamp"] = json!("2020-01-01T00:00:00Z");
+    let before = [mailer_pod(1), idle.clone()];
+    applications(&changing([&[(1, CONSUMES_EMAILS)], &[]], [&before, &[idle]]), 0);
+}
+
+#[test]
 fn a_job_may_finish_but_not_fail() {
     let job = client_pod(1, "Job", "import");
     let done_beside_sidecar = json!([{"name": "main", "state": {"terminated": {"exitCode": 0}}}]);

@@ -24,7 +24,7 @@ use crate::kube::objects;
 use crate::kube::objects::pod::{Pod, PodSpec};
 use crate::kube::read::Objects;
 use crate::kube::target::Target;
-use crate::live::applications::Addresses;
+use crate::live::applications::{PodScan, Wanted};
 use crate::live::boot_definitions::BootDefinitions;
 use crate::live::client_path::ClientPath;
 use crate::live::failed_read::{FailedRead, Read};
@@ -69,7 +69,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let Release { target, names, .. } = release;
 
     let query = StateQuery::new(release, &[]);
-    let FirstReplies { cluster, logs, probes, mut redactor, client_path, addresses } =
+    let FirstReplies { cluster, logs, probes, mut redactor, mut client_path, scan } =
         run_first_calls(context, input, &query)?;
     let (logs, probes) = (&logs, &probes);
     context.stop_if_interrupted()?;
@@ -117,7 +117,12 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let answers = SnapshotInput { state, objects, outputs, now };
     let mut snapshot = Snapshot::new(answers, release, secrets);
     snapshot.records = records;
-    snapshot.applications.addresses = addresses;
+
+    let mut seen = Wanted::clients(&snapshot.applications.traffic);
+    for broker in &snapshot.brokers {
+        seen.add_mentioned(&broker.untrusted_logs.current);
+    }
+    snapshot.applications.addresses = client_path.add_pods(context, scan, &seen);
     snapshot.add_failed_reads(&redactor.failed_reads());
     snapshot.add_failed_reads(&client_path.failed);
     snapshot.client_path = client_path;
@@ -263,7 +268,7 @@ struct FirstReplies {
     probes: Vec<CommandOutput>,
     redactor: Redactor,
     client_path: ClientPath,
-    addresses: Addresses,
+    scan: PodScan,
 }
 
 /// Abandons calls that hang on an unresponsive node.
@@ -297,14 +302,14 @@ fn run_first_calls(
         (cluster, redactor)
     };
     let read_cluster = || parallel::both(read_release, || ClientPath::fetch(context, target));
-    let (((cluster, redactor), (client_path, addresses)), replies) =
+    let (((cluster, redactor), (client_path, scan)), replies) =
         parallel::both(read_cluster, || {
             context.tools.run_all_watching(&calls, secrets, grace_period, &mut give_up)
         });
 
     let mut probes = replies.into_iter().collect::<Result<Vec<_>>>()?;
     let logs = probes.remove(0);
-    Ok(FirstReplies { cluster, logs, probes, redactor, client_path, addresses })
+    Ok(FirstReplies { cluster, logs, probes, redactor, client_path, scan })
 }
 
 fn pod_specs(objects: &Objects) -> Vec<PodSpec> {
