@@ -448,40 +448,17 @@ pub fn forwarded_port(line: &str) -> Option<u16> {
 
 // Logs
 
-/// Reads the tail of every broker's log, or all of it if `lines` is `None`. One kubectl process
-/// reads all pods, and each line starts with `[pod/NAME/CONTAINER] `.
-///
-/// Only broker pods are selected. If the selector matched a pod without this container, such as a
-/// Job's, kubectl would print nothing at all.
-pub fn logs(target: &Target, lines: Option<u32>) -> CommandSpec {
-    let tail = lines.map_or(-1, i64::from).to_string();
-    let mut args = vec!["logs", "--selector", &target.broker_selector];
-    args.extend(["--container", &target.container, "--prefix", "--ignore-errors", "--tail", &tail]);
-    call(target, &args)
+/// Reads everything that the target's container, or its predecessor, printed in this pod.
+pub(crate) fn logs(target: &Target, pod: &str, is_previous: bool) -> CommandSpec {
+    let mut command = call(target, &["logs", pod, "--container", &target.container]);
+    command.args.extend(is_previous.then(|| "--previous".to_owned()));
+    command
 }
 
-/// Returns the errors in the output of [`logs`]. With `--ignore-errors`, kubectl mixes per-pod errors
-/// into the log lines and exits 0.
+/// Returns the errors in the output of [`reader_logs`]. With `--ignore-errors`, kubectl mixes
+/// per-pod errors into the log lines and exits 0.
 pub(crate) fn log_errors(output: &str) -> impl Iterator<Item = &str> {
     output.lines().filter(|line| line.starts_with("error: "))
-}
-
-/// Reads the last lines that each broker's container logged before its last restart. Containers
-/// that never restarted have none.
-pub fn previous_logs(target: &Target, lines: Option<u32>) -> CommandSpec {
-    let mut command = logs(target, lines);
-    command.args.push("--previous".to_owned());
-    command
-}
-
-/// Reads every broker's log since this time (RFC 3339). Without a time, it reads all lines since
-/// the container started.
-pub fn logs_since(target: &Target, time: Option<&str>) -> CommandSpec {
-    let mut command = logs(target, None);
-    if let Some(time) = time {
-        command.args.push(format!("--since-time={time}"));
-    }
-    command
 }
 
 /// Reads the output of the helper pods that read volumes. Each line begins with
@@ -494,7 +471,7 @@ pub fn reader_logs(target: &Target) -> CommandSpec {
     call(target, &args)
 }
 
-/// Extracts one container's lines from the output of [`logs`], without their prefixes.
+/// Extracts one container's lines from the output of [`reader_logs`], without their prefixes.
 pub fn container_lines(logs: &str, pod: &str, container: &str) -> String {
     let prefix = format!("[pod/{pod}/{container}] ");
     let lines: Vec<&str> = logs.lines().filter_map(|line| line.strip_prefix(&prefix)).collect();

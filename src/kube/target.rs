@@ -125,15 +125,6 @@ impl Target {
         format!("{}-0", self.stateful_set)
     }
 
-    /// The same target, with a broker selector that leaves out these pods.
-    pub(crate) fn without_pods<'a>(&self, pods: impl IntoIterator<Item = &'a str>) -> Self {
-        let mut target = self.clone();
-        for pod in pods {
-            target.broker_selector += &format!(",statefulset.kubernetes.io/pod-name!={pod}");
-        }
-        target
-    }
-
     /// Returns the label selector for all of the chart's objects.
     pub fn selector(&self) -> String {
         format!("{}={}", self.label, self.release)

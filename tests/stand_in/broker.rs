@@ -30,7 +30,11 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         return Some(Reply::success(verdict.unwrap_or_else(|| "writable\n".to_owned())));
     }
     if call.stdin.contains("RABBITMQ_LOG_BASE") {
-        return Some(Reply::success(cluster.text(&format!("log-file.{pod}")).unwrap_or_default()));
+        let file = cluster.text(&format!("log-file.{pod}")).unwrap_or_default();
+        let lines: Vec<&str> = file.split_inclusive('\n').collect();
+        let tail = call.stdin.lines().next()?.rsplit_once("lines=")?.1;
+        let start = if tail == "+1" { 0 } else { lines.len().saturating_sub(tail.parse().ok()?) };
+        return Some(Reply::success(lines[start..].concat()));
     }
     if call.stdin.ends_with("kill -TERM 1") {
         cluster.start_all_brokers();

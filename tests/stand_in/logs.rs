@@ -13,18 +13,21 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Reply {
     if cluster.in_world("crash-loop").is_some() {
         crash_again(cluster);
     }
-    if !call.has("--selector") {
-        return of_one_pod(cluster, call);
+    if call.has("--timestamps") {
+        return stream(cluster, call);
     }
 
+    let pod = call.words()[1];
     let tail = call.value_of("--tail").and_then(|lines| lines.parse().ok()).unwrap_or(usize::MAX);
-    let files = cluster.files(if call.has("--previous") { "previous." } else { "log." });
-    let logs = files.iter().map(|file| {
-        let log = cluster.text(file).unwrap();
-        let lines: Vec<&str> = log.split_inclusive('\n').collect();
-        lines[lines.len().saturating_sub(tail)..].concat()
-    });
-    Reply::success(logs.collect::<String>())
+    let container = call.value_of("--container").unwrap();
+    let file = if call.has("--previous") { "previous" } else { "log" };
+    let log = cluster.text(&format!("{file}.{pod}")).unwrap_or_default();
+
+    // Each line says which container it's from, as with `kubectl logs --prefix`.
+    let prefix = format!("[pod/{pod}/{container}] ");
+    let lines: Vec<&str> =
+        log.split_inclusive('\n').filter_map(|line| line.strip_prefix(&prefix)).collect();
+    Reply::success(lines[lines.len().saturating_sub(tail)..].concat())
 }
 
 /// Time has to pass for a crash loop, and mqctl reads the log once per poll.
@@ -57,7 +60,7 @@ fn of_helper_pods(cluster: &Cluster) -> Reply {
 
 /// A pod's first container logged `said.POD.1`, and the next one `said.POD.2`. Each `--follow`
 /// reads one of them.
-fn of_one_pod(cluster: &Cluster, call: &Call) -> Reply {
+fn stream(cluster: &Cluster, call: &Call) -> Reply {
     let pod = call.words()[1];
     let Some(log) = cluster.text(&next_log(cluster, pod)) else {
         return Reply::failure(format!("Error from server (NotFound): pods \"{pod}\" not found"));

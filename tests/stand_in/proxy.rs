@@ -161,15 +161,11 @@ impl Request<'_> {
         json!({"metadata": {"continue": next}, "items": items[start..end]})
     }
 
-    /// The logs of all pods are stored with `kubectl logs --prefix` prefixes.
     fn log(&self, namespace: Option<&str>, pod: &str) -> Result<String, Response> {
         let [container, tail] = ["container", "tailLines"].map(|key| self.parameter(key).unwrap());
-        let mut args = vec!["logs", "--selector", pod, "--container", &container, "--tail", &tail];
+        let mut args = vec!["logs", pod, "--container", &container, "--tail", &tail];
         args.extend(self.parameter("previous").map(|_| "--previous"));
-        let logs = self.call(namespace, &args)?;
-
-        let prefix = format!("[pod/{pod}/{container}] ");
-        Ok(logs.split_inclusive('\n').filter_map(|line| line.strip_prefix(&prefix)).collect())
+        self.call(namespace, &args)
     }
 
     /// A rule only has to list the permissions that it denies.

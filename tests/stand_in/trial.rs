@@ -31,10 +31,7 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         }
         ["get", .., object] => list(cluster.json(&object.replacen('/', ".", 1))),
 
-        ["logs", ..] => {
-            let lines = script["log"].as_str().unwrap_or_default().lines();
-            lines.map(|line| format!("[pod/{POD}/rabbitmq] {line}")).collect::<Vec<_>>().join("\n")
-        }
+        ["logs", ..] => script["log"].as_str().unwrap_or_default().to_owned(),
         ["exec", ..] if call.function() == Some("mqctl_effective:read") => {
             format!("mqctl {}\n", broker::effective_setup(cluster, "trial"))
         }

@@ -13,12 +13,11 @@ use crate::commands::options::watch::Frame;
 use crate::context::Context;
 use crate::diagnosis::doctor::snapshot::client_log;
 use crate::error::exit_code::ExitCode;
-use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::live::applications::{Addresses, Applications, PodScan};
 use crate::live::failed_read::FailedRead;
+use crate::live::logs::LogReader;
 use crate::profile::Release;
-use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::rabbitmq::traffic::{Client, ClientId, Counter, Part, QueueSelection, TrafficQuery};
 use crate::system::timestamp::Timestamp;
 use crate::text::numbers::{format_number, format_rate};
@@ -62,7 +61,7 @@ pub(super) fn run(args: &ClientsListArgs, context: &Context) -> Result<ExitCode>
     args.sampling.show(context, args.name.as_deref(), &|release| {
         let mut applications = Applications::fetch(context, release, &query)?;
         if applications.traffic.count(Counter::RefusedLogins).total > 0 {
-            let refused = fetch_refused_logins(context, release, &applications.brokers)?;
+            let refused = fetch_refused_logins(context, &release.target, &applications.brokers);
             applications.traffic.add_logged_refusals(refused);
 
             let scan = PodScan::begin(&context.tools, &release.target);
@@ -79,21 +78,10 @@ pub(super) fn run(args: &ClientsListArgs, context: &Context) -> Result<ExitCode>
     })
 }
 
-fn fetch_refused_logins(
-    context: &Context,
-    release: &Release,
-    pods: &[String],
-) -> Result<Vec<ClientId>> {
-    let call = kubectl::logs(&release.target, Some(LOG_LINES));
-    let logs = context.tools.run(&call)?;
+fn fetch_refused_logins(context: &Context, target: &Target, pods: &[String]) -> Vec<ClientId> {
+    let logs = LogReader::new(&context.tools, target).read_each(pods);
     let now = Timestamp(context.now().as_second());
-
-    let mut refused = Vec::new();
-    for pod in pods {
-        let log = kubectl::container_lines(&logs.stdout, pod, &release.target.container);
-        refused.extend(client_log::refused_logins(&log, now));
-    }
-    Ok(refused)
+    logs.iter().flat_map(|log| client_log::refused_logins(&log.logs.current, now)).collect()
 }
 
 /// `None` if the rates are unknown.

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+use super::file::FileLines;
 use super::lines::{Cursor, Line};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl::{self, LogQuery};
 use crate::system::clock::interruptible_sleep;
+use crate::system::parallel;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::ui::output;
 
@@ -19,9 +21,11 @@ use crate::ui::output;
 const BUFFERED_LINES: usize = 256;
 /// The delay before rerunning kubectl. A container takes longer than this to restart.
 const PAUSE: Duration = Duration::from_secs(1);
+/// A log file is polled, because a `tail -f` in the container would outlive kubectl.
+const FILE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// State shared by the reader threads.
-pub(super) struct LogReader<'a> {
+pub(super) struct LogStreams<'a> {
     context: &'a Context,
     /// One query for each pod.
     queries: Vec<LogQuery<'a>>,
@@ -30,9 +34,9 @@ pub(super) struct LogReader<'a> {
 }
 
 /// A pod name and a line from its log.
-type PodLine = (String, Line);
+pub(super) type PodLine = (String, Line);
 
-impl<'a> LogReader<'a> {
+impl<'a> LogStreams<'a> {
     pub(super) fn new(context: &'a Context, queries: Vec<LogQuery<'a>>) -> Self {
         Self { context, queries, is_closed: AtomicBool::new(false) }
     }
@@ -64,9 +68,12 @@ impl<'a> LogReader<'a> {
             } else {
                 let mut receivers = Vec::new();
                 for query in &self.queries {
-                    let (sender, receiver) = sync_channel(BUFFERED_LINES);
+                    let (sender, console) = sync_channel(BUFFERED_LINES);
                     readers.push(scope.spawn(move || self.read_once(query, &sender)));
-                    receivers.push(receiver);
+
+                    let (sender, file) = sync_channel(BUFFERED_LINES);
+                    scope.spawn(move || FileLines::new(self.context, query).send_new(&sender));
+                    receivers.extend([console, file]);
                 }
                 show_in_order(&receivers, &mut show)
             };
@@ -98,7 +105,7 @@ impl<'a> LogReader<'a> {
         self.context.tools.retrying(query.target, &mut || {
             cursor.start_again();
             let call = kubectl::log(query, cursor.since());
-            let reply = self.stream(&call, query, sender, &mut cursor)?;
+            let reply = self.stream(&call, query, sender, &mut cursor, None)?;
             if reply.success() || self.should_stop() {
                 Ok(())
             } else {
@@ -107,15 +114,26 @@ impl<'a> LogReader<'a> {
         })
     }
 
-    /// kubectl exits when the container does, so this reruns it to pick up the next container.
     fn follow(&self, query: &LogQuery<'_>, sender: &SyncSender<PodLine>) -> Result<()> {
+        let file = FileLines::new(self.context, query);
+        let follow_console = || self.follow_console(query, sender, &file);
+        parallel::every(FILE_INTERVAL, || file.send_new(sender), follow_console)
+    }
+
+    /// kubectl exits when the container does, so this reruns it to pick up the next container.
+    fn follow_console(
+        &self,
+        query: &LogQuery<'_>,
+        sender: &SyncSender<PodLine>,
+        file: &FileLines<'_>,
+    ) -> Result<()> {
         let mut cursor = Cursor::default();
         let mut last_message = String::new();
         while !self.should_stop() {
             cursor.start_again();
             let since = cursor.since().map(str::to_owned);
             let call = kubectl::log(query, since.as_deref());
-            let reply = self.stream(&call, query, sender, &mut cursor)?;
+            let reply = self.stream(&call, query, sender, &mut cursor, Some(file))?;
 
             if !reply.success() && !self.should_stop() {
                 let failure = read_error(query.pod, &reply);
@@ -146,11 +164,16 @@ impl<'a> LogReader<'a> {
         query: &LogQuery<'_>,
         sender: &SyncSender<PodLine>,
         cursor: &mut Cursor,
+        file: Option<&FileLines<'_>>,
     ) -> Result<CommandOutput> {
         self.context.tools.streaming(query.target)?.stream(
             call,
             &|| self.should_stop(),
             &mut |text| {
+                if let Some(file) = file {
+                    file.note_console_line(text);
+                }
+
                 let line = Line::read(text);
                 let is_new = line.time.is_empty() || cursor.is_new(&line);
                 if is_new && sender.send((query.pod.to_owned(), line)).is_err() {

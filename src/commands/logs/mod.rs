@@ -20,9 +20,10 @@ use crate::profile::Release;
 use crate::system::process::Program;
 use crate::text::mqctl;
 use crate::ui::output;
-use follow::LogReader;
+use follow::LogStreams;
 use lines::{LogFilter, LogLevel, PodLog};
 
+mod file;
 mod follow;
 pub mod lines;
 
@@ -92,7 +93,7 @@ pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
         since: args.since,
         tail: args.tail,
     });
-    let reader = LogReader::new(context, queries.collect());
+    let reader = LogStreams::new(context, queries.collect());
     let has_lines = print_lines(&reader, args.follow, &filter)
         .map_err(|error| explain_missing_pods(context, &release, error))?;
 
@@ -140,7 +141,7 @@ fn explain_missing_pods(
 
 /// Returns whether any log had a line, before filtering. Stops without an error if the pipe is
 /// closed, as with `| head`.
-fn print_lines(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Result<bool> {
+fn print_lines(reader: &LogStreams<'_>, follow: bool, filter: &LogFilter) -> Result<bool> {
     let mut logs: BTreeMap<String, PodLog> = BTreeMap::new();
     let result = reader.for_each_line(follow, |pod, line| {
         let lines = logs.entry(pod.to_owned()).or_default().next(pod, line, filter);

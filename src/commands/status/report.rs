@@ -19,15 +19,14 @@ use crate::diagnosis::health::verdict::Verdict;
 use crate::kube::kubectl;
 use crate::kube::objects::Service;
 use crate::kube::objects::node::Node;
-use crate::kube::target::Target;
 use crate::live::failed_read::FailedRead;
+use crate::live::logs::LogReader;
 use crate::live::state::helm_records::HelmRecords;
 use crate::live::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
 use crate::live::{discovery, nodes};
 use crate::profile::Release;
-use crate::rabbitmq::log::trusted::{self, LOG_LINES};
+use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::traffic::Activity;
-use crate::rabbitmq::{self, BrokerStatus};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::text::{Command, Text, mqctl};
 
@@ -88,7 +87,7 @@ impl<'a> StatusReport<'a> {
 
         // These only make extra calls if the release isn't running.
         let scaled_to_zero = fetch_scaled_to_zero(context, &release, &state)?;
-        fetch_boot_phases(context, &state.reachable(target), &mut state.pods)?;
+        LogReader::new(&context.tools, target).read_boot_phases(&mut state.pods);
         let correction = if state.has_existing_data() {
             None
         } else {
@@ -262,22 +261,4 @@ fn fetch_scaled_to_zero(
     let set = format!("statefulset/{}", release.names.stateful_set);
     let found = context.tools.read(&kubectl::get(&release.target, &[set])).require()?;
     Ok(found.first().and_then(|set| ScaledToZero::read(set, state.journal.stop.as_ref())))
-}
-
-/// Reads each booting broker's progress from its log. If the logs are unavailable, the phase is
-/// `starting`.
-fn fetch_boot_phases(context: &Context, target: &Target, pods: &mut [BrokerPod]) -> Result<()> {
-    if !pods.iter().any(|pod| matches!(pod.state, PodState::Booting(_))) {
-        return Ok(());
-    }
-
-    let call = kubectl::logs(target, Some(LOG_LINES));
-    let logs = context.tools.run(&call)?;
-    for BrokerPod { name, state, .. } in pods {
-        if let PodState::Booting(phase) = state {
-            let log = kubectl::container_lines(&logs.stdout, name, &target.container);
-            *phase = rabbitmq::phase(&trusted::trusted(&log), name);
-        }
-    }
-    Ok(())
 }

@@ -87,7 +87,7 @@ pub(crate) fn mark(pods: &mut [BrokerPod], names: &[String], replies: &[CommandO
 }
 
 /// A timeout alone proves nothing, because a broker can hang on a healthy node.
-fn is_silent(reply: &CommandOutput) -> bool {
+pub(crate) fn is_silent(reply: &CommandOutput) -> bool {
     reply.is_abandoned() || is_unreachable(reply)
 }
 

@@ -10,20 +10,17 @@ use serde::Serialize;
 
 use crate::diagnosis::catalog::search;
 use crate::diagnosis::finding::duration;
-use crate::kube::kubectl;
 use crate::kube::objects::Event;
 use crate::kube::objects::pod::{ContainerStatus, Volume};
-use crate::kube::read::Read;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::failed_read::FailedRead;
+use crate::live::logs::LogReader;
 use crate::live::redactor::Redactor;
 use crate::live::state::{BrokerPod, PodState};
 use crate::rabbitmq::log::Logs;
 use crate::rabbitmq::log::digest::{self, Quote, Weight, covers, readable};
-use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::system::parallel;
-use crate::system::process::StdinPart;
 use crate::text::plurals::count;
 
 mod cited_lines;
@@ -55,8 +52,6 @@ pub(super) enum SymptomSource {
     Log,
     #[strum(to_string = "previous log")]
     PreviousLog,
-    #[strum(to_string = "log file")]
-    LogFile,
     #[strum(to_string = "configuration")]
     Configuration,
 }
@@ -113,8 +108,6 @@ pub(crate) fn guess(symptoms: &[Symptom]) -> Option<String> {
 pub(crate) struct Details {
     /// The current and previous logs of init containers and unready sidecars, by container name.
     other_logs: Vec<(String, Logs)>,
-    /// The end of the log, if the broker writes it to a file.
-    log_file: Option<String>,
     cited_lines: Vec<String>,
     pub(crate) failed: Vec<FailedRead>,
 }
@@ -126,7 +119,7 @@ impl Details {
 
     pub(crate) fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
         let logs = self.other_logs.iter_mut().flat_map(|(_, logs)| logs.iter_mut());
-        logs.chain(&mut self.log_file).chain(&mut self.cited_lines)
+        logs.chain(&mut self.cited_lines)
     }
 }
 
@@ -155,15 +148,13 @@ impl Observed<'_> {
         let other_logs = parallel::map(&others, MAX_PARALLEL_READS, |container| {
             (container.name.clone(), fetch_logs(tools, self.target, &self.pod.name, container))
         });
-        let log_file = fetch_log_file(tools, self.target, self.pod, &self.logs.current);
 
-        let mut errors: Vec<Quote> =
-            self.logs.iter().chain(&log_file).flat_map(|log| digest::digest(log)).collect();
+        let mut errors: Vec<Quote> = self.logs.iter().flat_map(|log| digest::digest(log)).collect();
         errors.retain(|quote| quote.weight > Weight::Warning);
         let (cited_lines, failed) =
             cited_lines::fetch(tools, self.target, &self.pod.object.spec, &errors);
 
-        let mut details = Details { other_logs, log_file, cited_lines, failed };
+        let mut details = Details { other_logs, cited_lines, failed };
         for text in details.texts_mut() {
             *text = redactor.redact(text);
         }
@@ -197,9 +188,7 @@ impl Observed<'_> {
         let cited = details.cited_lines.iter();
         symptoms.extend(cited.map(|line| Symptom::new(SymptomSource::Configuration, line)));
 
-        let in_file = details.log_file.iter().flat_map(|log| digest::digest(log));
-        let in_file = in_file.map(|quote| Symptom::quoting(SymptomSource::LogFile, quote));
-        for symptom in in_file.chain(self.warnings()) {
+        for symptom in self.warnings() {
             if !symptoms.iter().any(|known| symptom.is_in(&known.text)) {
                 symptoms.push(symptom);
             }
@@ -293,25 +282,6 @@ pub(crate) fn redact_messages<'a>(
     }
 }
 
-/// A chart that replaces the image's configuration also turns off its console logging. The
-/// `console` then only has a banner that names the file.
-pub(crate) fn fetch_log_file(
-    tools: &Tools,
-    target: &Target,
-    pod: &BrokerPod,
-    console: &str,
-) -> Option<String> {
-    let (_, after_banner) = console.split_once("Logs: /")?;
-    if !pod.is_running() || after_banner.contains("Server startup complete") {
-        return None;
-    }
-
-    let script = vec![StdinPart::Text(include_str!("log_file.sh").to_owned())];
-    let read = kubectl::exec_script(target, &pod.name, &target.container, script);
-    let reply = tools.local.unrecorded(|| tools.run(&read)).ok()?;
-    reply.success().then(|| reply.stdout.to_string())
-}
-
 /// Reads a container's current and previous log. One that can't be read says so instead.
 pub(crate) fn fetch_logs(
     tools: &Tools,
@@ -320,14 +290,14 @@ pub(crate) fn fetch_logs(
     container: &ContainerStatus,
 ) -> Logs {
     let target = &Target { container: container.name.clone(), ..target.clone() };
-    let read = |is_previous| match tools.read_log(target, pod, LOG_LINES, is_previous) {
-        Read::Found(log) => log,
-        Read::Absent | Read::Unknown(_) => "(unavailable)".to_owned(),
-    };
 
     // During a back-off, the current log is still that of the container that failed.
     let is_retrying = container.state.running.is_some() && container.restart_count > 0;
-    Logs { current: read(false), previous: if is_retrying { read(true) } else { String::new() } }
+    let mut log = LogReader::new(tools, target).with_previous(is_retrying).read(pod);
+    if log.failed.is_some() {
+        log.logs.current.push_str("(unavailable)");
+    }
+    log.logs
 }
 
 fn last_exit(container: &ContainerStatus) -> Option<Symptom> {

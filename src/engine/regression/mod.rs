@@ -7,8 +7,8 @@ use anyhow::Result;
 
 use super::execution::Execution;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::read::Read;
 use crate::kube::tools::Tools;
+use crate::live::logs::LogReader;
 use crate::profile::Release;
 use crate::rabbitmq::alarm;
 use crate::rabbitmq::broker::Call;
@@ -134,13 +134,14 @@ impl Judge<'_> {
 
     /// A broker at its limit goes in and out of the alarm, and only its log remembers that.
     fn add_past_alarms(&self, run: &Execution<'_>, pod: &str, now: &mut ServiceLevel) {
-        let log = run.context.tools.read_log(&self.release.target, pod, LOG_LINES, false);
-        let Read::Found(log) = log else {
+        let reader = LogReader::new(&run.context.tools, &self.release.target);
+        let log = reader.with_lines(LOG_LINES).read(pod);
+        if log.failed.is_some() {
             let warning = format!("warning: could not check the log of {pod} for earlier alarms");
             return run.progress.message(&warning);
-        };
+        }
 
-        let resources = alarm::raised_by(pod, &log);
+        let resources = alarm::raised_by(pod, &log.logs.current);
         now.memory.had_alarm = resources.contains("memory");
         now.disk.had_alarm = resources.contains("disk");
     }

@@ -7,16 +7,12 @@ use anyhow::Result;
 use super::fetch_objects;
 use crate::engine::Plan;
 use crate::engine::execution::Execution;
-use crate::kube::read::Read;
 use crate::kube::{kubectl, objects};
 use crate::live::MAX_BROKERS;
+use crate::live::logs::LogReader;
 use crate::live::observe::events;
 use crate::live::state::{BrokerPod, BrokerSet, PodState};
-use crate::rabbitmq;
-use crate::rabbitmq::log::trusted;
-use crate::system::{character_codes, parallel};
-
-const MAX_PARALLEL_LOGS: usize = 8;
+use crate::system::character_codes;
 
 /// The StatefulSet and its pods at one point in time.
 pub(super) struct Rollout {
@@ -62,7 +58,10 @@ impl Rollout {
         }
         pods.sort_by(|left, right| left.name.cmp(&right.name));
 
-        let logs = fetch_logs(run, &mut pods);
+        let mut logs = LogReader::new(&run.context.tools, target).read_boot_phases(&mut pods);
+        for log in logs.values_mut() {
+            *log = character_codes::long_log_as_text(log);
+        }
 
         // Most pods get their container between two polls, so only read the events if one didn't.
         let lacked_container = last.is_some_and(|last| last.pods.iter().any(lacks_container));
@@ -76,28 +75,6 @@ impl Rollout {
     pub(super) fn is_outdated(&self, pod: &BrokerPod) -> bool {
         self.stateful_set.as_ref().is_some_and(|set| set.is_newer_than(pod))
     }
-}
-
-/// Reads the logs of booting and crashed pods, and updates each booting pod's phase.
-fn fetch_logs(run: &Execution<'_>, pods: &mut [BrokerPod]) -> BTreeMap<String, String> {
-    let starting: Vec<&mut BrokerPod> = pods
-        .iter_mut()
-        .filter(|pod| matches!(pod.state, PodState::Booting(_) | PodState::Crashed(_)))
-        .collect();
-    let (tools, target) = (&run.context.tools, &run.plan.target);
-    let reads = parallel::map(&starting, MAX_PARALLEL_LOGS, |pod| {
-        tools.read_log(target, &pod.name, trusted::LOG_LINES, false)
-    });
-
-    let mut logs = BTreeMap::new();
-    for (pod, read) in starting.into_iter().zip(reads) {
-        let Read::Found(log) = read else { continue };
-        if let PodState::Booting(phase) = &mut pod.state {
-            *phase = rabbitmq::phase(&trusted::trusted(&log), &pod.name);
-        }
-        logs.insert(pod.name.clone(), character_codes::as_text(&log).into_owned());
-    }
-    logs
 }
 
 fn lacks_container(pod: &BrokerPod) -> bool {

@@ -130,7 +130,8 @@ impl Tools {
         page
     }
 
-    /// Reads the last lines that the target's container, or its predecessor, logged in this pod.
+    /// Reads the last lines that the target's container, or its predecessor, printed in this pod.
+    /// A broker may log elsewhere, so use `live::logs` instead.
     pub(crate) fn read_log(
         &self,
         target: &Target,

@@ -33,8 +33,6 @@ const PUBLIC_KEYS: [&str; 8] =
     ["username", "user", "host", "port", "vhost", "type", "provider", "plugins"];
 /// Words that the brokers log anyway, and that a configuration file in a Secret may contain.
 const PUBLIC_WORDS: &str = "localhost 127.0.0.1 AMQPLAIN EXTERNAL ANONYMOUS";
-/// How `kubectl logs --prefix` starts each line.
-const POD_PREFIX: &str = "[pod/";
 const CAVEAT: &str = "a Secret couldn't be read, so quoted text may show its values";
 
 /// The password in a URL, or a key-value pair.
@@ -113,24 +111,7 @@ impl Redactor {
     /// Masks the known values, and leaves the rest of their lines for the rules to read. `readable`
     /// masks by name when a line is quoted.
     pub(crate) fn redact(&self, text: &str) -> String {
-        let text = character_codes::long_log_as_text(text);
-        if !text.starts_with(POD_PREFIX) {
-            return self.mask(&text);
-        }
-
-        // A password such as `rabbitmq` must not erase which container a line is from.
-        let mut masked = String::new();
-        for line in text.split_inclusive('\n') {
-            let end = if line.starts_with(POD_PREFIX) { line.find("] ") } else { None };
-            let (prefix, rest) = line.split_at(end.unwrap_or_default());
-            masked += prefix;
-            masked += &self.mask(rest);
-        }
-        masked
-    }
-
-    fn mask(&self, text: &str) -> String {
-        let mut text = text.to_owned();
+        let mut text = character_codes::long_log_as_text(text);
         for store in &self.credentials {
             text = store.redact(&text);
         }

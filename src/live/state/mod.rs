@@ -14,7 +14,6 @@ use crate::kube::objects::rabbitmq_cluster::RabbitmqCluster;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::kube::objects::{ConfigMap, Event, Service, ServicePort};
 use crate::kube::owner::Owners;
-use crate::kube::target::Target;
 use crate::profile::Profile;
 use crate::rabbitmq::versions::Series;
 use crate::system::secret::SecretStore;
@@ -288,11 +287,6 @@ impl ClusterState {
     pub(crate) fn lost_pods(&self) -> Vec<&str> {
         let lost = self.pods.iter().filter(|pod| pod.state == PodState::NodeLost);
         lost.map(|pod| pod.name.as_str()).collect()
-    }
-
-    /// The target minus the [`Self::lost_pods`], since kubectl would hang fetching their logs.
-    pub(crate) fn reachable(&self, target: &Target) -> Target {
-        target.without_pods(self.lost_pods())
     }
 
     /// The names of the pods whose broker container has restarted more than once.

@@ -20,8 +20,9 @@ const MAX_OTHER_ERRORS: usize = 3;
 
 /// The first thing that a booting broker logs. It can be anywhere in a line, because the console
 /// interleaves the banner with the log.
-pub(crate) static START: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"log handlers are now ACTIVE|Starting RabbitMQ [0-9]"));
+pub(crate) static START: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r"Logging: switching to|log handlers are now ACTIVE|Starting RabbitMQ [0-9]")
+});
 
 /// Lines that report a failed boot, most informative first.
 static BOOT_FAILURES: LazyLock<[Regex; 4]> = LazyLock::new(|| {

@@ -42,11 +42,15 @@ impl Stamp {
 
 /// Returns the first time in a line, or `None` if the log uses a custom time format.
 pub(crate) fn time(line: &str) -> Option<Timestamp> {
+    Some(Timestamp(precise_time(line)?.as_second()))
+}
+
+pub(crate) fn precise_time(line: &str) -> Option<jiff::Timestamp> {
     let captures = TIME.captures(line)?;
 
     // RabbitMQ 3.8 logs no offset. Containers use UTC unless they're told otherwise.
     let offset = captures.name("offset").map_or("+00:00", |offset| offset.as_str());
-    Timestamp::read(&format!("{}{offset}", &captures["time"]))
+    format!("{}{offset}", &captures["time"]).parse().ok()
 }
 
 /// The index of the first nonmatching byte at or after `start`.

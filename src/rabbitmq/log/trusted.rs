@@ -24,7 +24,7 @@ pub(crate) const LOG_LINES: u32 = 400;
 /// level unless it's listed here.
 static OWN_EVENT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        "^(Logging: configured log handlers are now ACTIVE|\
+        "^(Logging: (switching to configured handler|configured log handlers are now ACTIVE)|\
         Starting RabbitMQ [0-9]|\
         (ra: )?starting Ra system: |\
         RabbitMQ metadata store: (candidate -> leader|detected a new leader)|\
@@ -83,7 +83,7 @@ static NAMED_OBJECT: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i)\b(queue|exchange|stream|user) '|\{resource,"));
 
 /// What the Erlang VM prints, unstamped, when it exits.
-static VM_EXIT: LazyLock<Regex> = LazyLock::new(|| {
+pub(crate) static VM_EXIT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         "^(\\w+_alloc: Cannot |\
         Crash dump is being written|\
@@ -121,7 +121,7 @@ const NO_GLOBAL_PREFETCH: &str = "does not support global qos";
 /// Returns a container's log without any text that a client could have supplied. Those events are
 /// reduced to their stamp, which still shows that the broker was running at the time.
 pub fn trusted(log: &str) -> String {
-    let log = as_text_format(&strip_colors(&without_cut_event(log)));
+    let log = as_text_format(&strip_colors(log));
     let lines: Vec<Line<'_>> = log.lines().map(Line::parse).collect();
     let events = Event::all(&lines);
 
@@ -164,7 +164,7 @@ pub(crate) struct LoggedProblem {
 
 /// Returns the warnings and errors in a container's log.
 pub(crate) fn logged_problems(log: &str) -> Vec<LoggedProblem> {
-    let log = as_text_format(&strip_colors(&without_cut_event(log)));
+    let log = as_text_format(&strip_colors(log));
     let lines: Vec<Line<'_>> = log.lines().map(Line::parse).collect();
     Event::all(&lines).iter().filter_map(Event::logged_problem).collect()
 }
@@ -175,7 +175,7 @@ pub(crate) fn accepted_connections(log: &str) -> Vec<(String, Option<Timestamp>)
     static ACCEPTED: LazyLock<Regex> =
         LazyLock::new(|| pattern(r"^(accepting|Accepted) [\w .-]+ connection "));
 
-    let log = as_text_format(&strip_colors(&without_cut_event(log)));
+    let log = as_text_format(&strip_colors(log));
     let lines: Vec<Line<'_>> = log.lines().map(Line::parse).collect();
     let mut events = Event::all(&lines);
     events.retain(|event| event.first().has_stamp() && ACCEPTED.is_match(event.heading()));
@@ -196,20 +196,12 @@ fn begins_with_clients(events: &[Event<'_>]) -> bool {
     events.iter().take_while(|event| !is_boot(event)).any(Event::is_about_a_client)
 }
 
-/// Drops the first event if the log hit the line limit. A client can send a name with so many line
-/// breaks that the log starts in the middle of it.
-pub(crate) fn without_cut_event(log: &str) -> Cow<'_, str> {
-    if log.lines().count() != LOG_LINES as usize {
-        return Cow::Borrowed(log);
-    }
-    Cow::Owned(without_first_event(log))
-}
-
+/// A client can send a name with so many line breaks that a log's tail starts in the middle of it.
 pub(crate) fn without_first_event(log: &str) -> String {
     let plain = strip_colors(log);
     let lines: Vec<Line<'_>> = plain.lines().map(Line::parse).collect();
     let cut = Event::all(&lines).first().map_or(0, |event| event.lines.len());
-    log.lines().skip(cut).collect::<Vec<_>>().join("\n")
+    log.split_inclusive('\n').skip(cut).collect()
 }
 
 /// Removes events about refused logins. Their username is arbitrary text that anyone can send, even

@@ -3,6 +3,7 @@
 
 mod chart_secret;
 mod dead_values;
+mod deadlock;
 mod down;
 mod first_boot;
 mod from_command;
@@ -20,6 +21,7 @@ pub(crate) fn tests() -> Vec<Test> {
         journey::tests(),
         chart_secret::tests(),
         dead_values::tests(),
+        deadlock::tests(),
         down::tests(),
         first_boot::tests(),
         from_command::tests(),

@@ -109,8 +109,17 @@ impl Namespace {
 
     /// Returns a broker's log, which is empty until its container starts.
     pub(crate) fn log(&self, pod: &str) -> String {
-        let output = self.command(&["logs", pod]).output().expect("kubectl starts");
-        String::from_utf8_lossy(&output.stdout).into_owned()
+        let printed = |args: &[&str]| {
+            let output = self.command(args).output().expect("kubectl starts");
+            String::from_utf8_lossy(&output.stdout).into_owned()
+        };
+
+        // The groundhog2k chart logs to a file.
+        let console = printed(&["logs", pod]);
+        if !console.contains("Logging: switching to") || console.contains("are now ACTIVE") {
+            return console;
+        }
+        console + &printed(&["exec", pod, "--", "sh", "-c", "cat /var/log/rabbitmq/*.log"])
     }
 
     /// Changes an object with a JSON merge patch.

@@ -123,6 +123,11 @@ impl Removed {
     /// Recreates the StatefulSet with ordered pods. The first one waits for peers that won't exist
     /// until it's ready.
     pub(crate) fn deadlock(self, world: &World) {
+        self.deadlock_on(world, world.is_on_khepri());
+    }
+
+    /// Like `deadlock`, for brokers that may not use their version's default metadata store.
+    pub(crate) fn deadlock_on(self, world: &World, is_on_khepri: bool) {
         let first = format!("{}-0", self.0["metadata"]["name"].as_str().expect("a name"));
         self.restore(world, "OrderedReady");
 
@@ -130,7 +135,7 @@ impl Removed {
             let log = namespace.log(&first);
             // Khepri waits silently after its Raft system starts for the second time.
             let khepri_waits =
-                world.is_on_khepri() && log.matches("starting Ra system: coordination").count() > 1;
+                is_on_khepri && log.matches("starting Ra system: coordination").count() > 1;
             khepri_waits || log.contains("Waiting for Mnesia tables")
         });
     }

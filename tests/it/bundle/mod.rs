@@ -56,9 +56,9 @@ fn writes_one_private_archive_of_readable_files() {
     let run = world.run(&BUNDLE).assert_exit(0);
     assert_eq!(run.wrote, ["work/b.tar.gz (600)"]);
     let files = files(&world);
-    assert_snapshot!(run.output() + &files.keys().cloned().collect::<Vec<_>>().join("\n"), @"
+    assert_snapshot!(run.output() + &files.keys().cloned().collect::<Vec<_>>().join("\n"), @r"
     $ mqctl bundle prodmq --file b.tar.gz   [exit 0]
-    Saved b.tar.gz (20 files). Verdict: unhealthy
+    Saved b.tar.gz (22 files). Verdict: unhealthy
     bundle.json
     definitions.json
     doctor/01-helm-list.json
@@ -68,7 +68,9 @@ fn writes_one_private_archive_of_readable_files() {
     doctor/05-kubectl-exec-prodmq-2.txt
     doctor/06-kubectl-get-events.json
     doctor/07-kubectl-get.json
-    doctor/08-kubectl-logs.txt
+    doctor/08-kubectl-logs-prodmq-0.txt
+    doctor/09-kubectl-logs-prodmq-1.txt
+    doctor/10-kubectl-logs-prodmq-2.txt
     events.json
     findings.txt
     helm-records.json
@@ -205,7 +207,7 @@ fn reports_what_it_could_not_read() {
 fn contains_no_generated_password() {
     let world = with_applied_binding(with_doctor_probes(World::installed()));
     let password = bound_password(&world);
-    world.respond("kubectl * logs *", 0, &format!("[pod/prodmq-0/rabbitmq] seen {password}\n"), "");
+    world.respond("kubectl * logs *", 0, &format!("seen {password}\n"), "");
     assert_same_findings(&world, &["prodmq"]);
 
     let all: String = files(&world).into_values().collect();

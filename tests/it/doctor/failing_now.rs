@@ -97,7 +97,7 @@ fn reads_the_refusals_of_a_broker_that_logs_to_a_file() {
     let world = refusing_a_worker();
     let console = std::fs::read_to_string(world.path("cluster/log.prodmq-0")).unwrap();
     let file = console.replace("[pod/prodmq-0/rabbitmq] ", "");
-    world.write("cluster/log-file.prodmq-0", &format!("a line that was cut off\n{file}"));
+    world.write("cluster/log-file.prodmq-0", &file);
     world.write(
         "cluster/log.prodmq-0",
         &with_pod_prefix("prodmq-0", "  Logs: /var/log/rabbitmq/a.log"),

@@ -89,7 +89,10 @@ fn refused_logins_change_no_finding() {
         };
 
         let expected = with_log(&refused_login("14:50:00.000001", "guest"));
-        for log in MESSAGES.iter().flat_map(|message| forgeries("14:50:00.000001", message)) {
+
+        // The log reader drops an event that was cut off, so no snapshot ever has one.
+        let forged = MESSAGES.iter().map(|message| forgeries("14:50:00.000001", message));
+        for log in forged.flat_map(|[inline, lines, _cut_off, json]| [inline, lines, json]) {
             assert_eq!(with_log(&log), expected, "{}", log.chars().take(600).collect::<String>());
         }
     }

@@ -18,6 +18,7 @@ mod known_messages;
 mod large_cluster;
 mod lasting_fixes;
 mod latent_problems;
+mod log_files;
 mod nodes;
 mod one_verdict;
 mod remedies;
@@ -40,10 +41,10 @@ use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
 #[test]
-fn needs_three_processes_and_one_per_pod() {
+fn needs_two_processes_and_one_per_pod() {
     let run = healthy_release().run(&DOCTOR).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(abbreviate(&run), @"
+    assert_snapshot!(abbreviate(&run), @r"
     $ mqctl doctor prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy · 3 of 3 brokers running
     stdout | 
@@ -55,7 +56,6 @@ fn needs_three_processes_and_one_per_pod() {
       < (the probe)
     4. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
-    5. reads kubectl TARGET logs --selector 'app.kubernetes.io/instance=prodmq,app.kubernetes.io/name=rabbitmq' --container rabbitmq --prefix --ignore-errors --tail 400
     ");
 }
 

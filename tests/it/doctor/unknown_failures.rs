@@ -288,8 +288,5 @@ fn reads_the_log_file_if_the_console_only_has_the_banner() {
     let world = scenario.world();
     world.write("cluster/log-file.rmq-2", "Failed to reach amqp://app:Sesame4711@peer\n");
     let run = world.run(&["doctor", "rmq"]).assert_exit(4);
-    assert!(
-        run.stdout.contains("log file: Failed to reach") && !run.stdout.contains("Sesame"),
-        "{run}"
-    );
+    assert!(run.stdout.contains("log: Failed to reach") && !run.stdout.contains("Sesame"), "{run}");
 }

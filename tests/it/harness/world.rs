@@ -196,6 +196,11 @@ impl World {
         self.add_rule(pattern, Some(reply(code, stdout, stderr)), None);
     }
 
+    /// Makes all matching commands succeed with this output, without a final newline.
+    pub fn respond_verbatim(&self, pattern: &str, stdout: &str) {
+        self.add_rule(pattern, Some(Reply { stdout: stdout.to_owned(), ..reply(0, "", "") }), None);
+    }
+
     /// Like `respond`, but only once a call has matched `trigger`.
     pub fn respond_after(
         &self,

@@ -179,7 +179,7 @@ fn healthy() -> World {
 fn reports_a_healthy_cluster_in_one_line() {
     let run = healthy().run(&COLLECT_EVIDENCE).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(abbreviate(&run), @"
+    assert_snapshot!(abbreviate(&run), @r"
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy · 3 brokers running
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
@@ -192,7 +192,6 @@ fn reports_a_healthy_cluster_in_one_line() {
     6. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
     7. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
-    8. reads kubectl TARGET logs --selector 'app.kubernetes.io/instance=prodmq,app.kubernetes.io/name=rabbitmq' --container rabbitmq --prefix --ignore-errors --tail 400
     ");
 }
 

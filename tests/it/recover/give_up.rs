@@ -224,9 +224,9 @@ fn a_lossless_start_finishes_without_the_absent_broker() {
     assert!(run.json()["absent"]["prodmq-0"].is_string(), "{run}");
     nothing_is_left(&world);
 
-    // kubectl would hang on the absent broker's log.
-    let last_read = run.calls.iter().rfind(|call| call.verb() == "logs").unwrap();
-    assert!(last_read.to_string().contains("pod-name!=prodmq-0"), "{last_read}");
+    // Reading the absent broker's log would hang.
+    let reads = run.calls.iter().rev().filter(|call| call.verb() == "logs");
+    assert!(reads.take(2).all(|call| !call.has("prodmq-0")), "{run}");
 }
 
 #[test]

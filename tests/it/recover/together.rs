@@ -134,8 +134,8 @@ fn warns_of_a_queue_that_most_brokers_have_just_discarded() {
 fn warns_if_it_cannot_look_for_discarded_data() {
     let world = one_serves();
     let error = "error: Get \"https://node:10250/containerLogs\": i/o timeout\n";
-    let logs = "kubectl * logs --selector *";
-    world.respond(logs, 0, error, "");
+    let logs = "kubectl * logs *";
+    world.respond(logs, 1, "", error);
 
     let run = world.run(&RECOVER_AUTO).assert_exit(0);
     assert!(run.stderr.contains("could not check the logs"), "{run}");

@@ -35,8 +35,8 @@ const FAULTS: [(&str, Fault); 6] = [
     ("timed out", |world, call| {
         world.respond(call, 1, "", "Unable to connect to the server: net/http: request canceled");
     }),
-    ("empty", |world, call| world.respond(call, 0, "", "")),
-    ("garbage", |world, call| world.respond(call, 0, "<html>502 Bad Gateway</html>", "")),
+    ("empty", |world, call| world.respond_verbatim(call, "")),
+    ("garbage", |world, call| world.respond_verbatim(call, "<html>502 Bad Gateway</html>")),
     ("cut in the middle", |world, call| world.truncate_output(call)),
 ];
 
@@ -112,8 +112,7 @@ fn explains_an_unreachable_kubelet() {
             &format!("Error from server: error dialing backend: {error}"),
         );
         let url = "https://192.0.2.1:10250/containerLogs/rabbitmq/prodmq-0/rabbitmq";
-        // With `--ignore-errors`, the error is mixed in with the log lines and the exit code is 0.
-        world.respond("kubectl * logs *", 0, &format!("error: Get \"{url}\": {error}"), "");
+        world.respond("kubectl * logs *", 1, "", &format!("error: Get \"{url}\": {error}"));
         for verb in VERBS {
             let run = world.run(verb).assert_exit(69);
             assert!(run.plan_changes().is_empty(), "{run}");

@@ -200,7 +200,7 @@ fn follows_the_next_container_without_repeated_lines() {
     let calls = world.calls();
     let logs: Vec<String> = calls
         .iter()
-        .filter(|call| call.verb() == "logs")
+        .filter(|call| call.has("--follow"))
         .map(|call| call.args[5..].join(" "))
         .collect();
     let head = "prodmq-0 --container rabbitmq --timestamps --follow";

@@ -54,7 +54,7 @@ fn unread_queue_states_are_unknown() {
 fn shows_the_phase_of_a_booting_broker() {
     let world = World::installed();
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
-    let line = "[pod/prodmq-1/rabbitmq] Waiting for Mnesia tables for 30000 ms, 7 retries left";
+    let line = "Waiting for Mnesia tables for 30000 ms, 7 retries left";
     world.respond("kubectl * logs *", 0, line, "");
     let run = world.run(&["status", "prodmq"]).assert_exit(4);
     assert!(

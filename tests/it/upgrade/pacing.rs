@@ -170,7 +170,13 @@ fn a_past_alarm_only_counts_under_a_lowered_limit() {
 fn a_lowered_limit_is_watched_until_the_rollout_ends() {
     let world = with_memory_threshold(210);
     let last_restart = r#"kubectl * patch statefulset *"partition":0*"#;
-    world.respond_after(last_restart, "* logs --selector prodmq-2 *", 0, ALARM_LOG, "");
+    world.respond_after(
+        last_restart,
+        "* logs prodmq-2 *",
+        0,
+        &ALARM_LOG.replace("[pod/prodmq-2/rabbitmq] ", ""),
+        "",
+    );
 
     let run = world.run(&IMPATIENT).assert_exit(78);
     assert!(run.stderr.contains("`prodmq-2` restarted, but"), "{run}");

@@ -12,7 +12,10 @@ use crate::helm::{self, record_secrets};
 use crate::kube::kubectl;
 use crate::kube::read::Query;
 use crate::live::failed_read::{FailedRead, Read};
+use crate::live::logs::LogReader;
+use crate::live::state::PodState;
 use crate::rabbitmq;
+use crate::rabbitmq::log::Logs;
 use crate::system::process::{CommandOutput, CommandSpec};
 
 /// How many lines to read from each log.
@@ -22,7 +25,7 @@ const USED_SECRETS: &str = "used-secrets.json";
 
 pub(super) struct Attachment {
     pub(super) file: &'static str,
-    pub(super) call: CommandSpec,
+    pub(super) command: String,
     pub(super) reply: CommandOutput,
 }
 
@@ -32,7 +35,7 @@ impl Attachment {
             return None;
         }
 
-        let masked = redactor.reply(&self.call.to_string(), &self.reply);
+        let masked = redactor.reply(&self.command, &self.reply);
         Some(FailedRead::from_reply(Read::Other(self.file.to_owned()), &masked))
     }
 }
@@ -46,7 +49,7 @@ pub(super) fn fetch(context: &Context, snapshot: &Snapshot) -> Result<Vec<Attach
     let mut attachments = Vec::new();
     for (file, query) in queries(snapshot) {
         let reply = context.tools.read(&query).output();
-        attachments.push(Attachment { file, call: query.command(), reply });
+        attachments.push(Attachment { file, command: query.command().to_string(), reply });
     }
     for ((file, call), reply) in files.into_iter().zip(calls).zip(replies) {
         let mut reply = reply?;
@@ -54,9 +57,37 @@ pub(super) fn fetch(context: &Context, snapshot: &Snapshot) -> Result<Vec<Attach
             reply.stdout =
                 rabbitmq::definitions::exported_json(&reply).unwrap_or_default().to_owned().into();
         }
-        attachments.push(Attachment { file, call, reply });
+        attachments.push(Attachment { file, command: call.to_string(), reply });
     }
+    attachments.extend(logs(context, snapshot));
     Ok(attachments)
+}
+
+/// Puts all brokers' logs in one file, the way `kubectl logs --prefix` does. If one can't be read,
+/// `doctor` has already said so.
+fn logs(context: &Context, snapshot: &Snapshot) -> Vec<Attachment> {
+    let Snapshot { target, cluster, profile, .. } = snapshot;
+    let reachable = cluster.pods.iter().filter(|pod| pod.state != PodState::NodeLost);
+    let pods: Vec<String> = reachable.map(|pod| pod.name.clone()).collect();
+    let has_restarts = cluster.pods.iter().any(|pod| pod.restarts > 0);
+    let reader = LogReader::new(&context.tools, target).with_lines(LOG_LINES);
+
+    let mut combined = Logs::default();
+    for (pod, log) in pods.iter().zip(reader.with_previous(has_restarts).read_each(&pods)) {
+        let prefix = format!("[pod/{pod}/{}] ", target.container);
+        for (all, own) in combined.iter_mut().zip(log.logs.iter()) {
+            all.extend(own.lines().flat_map(|line| [&prefix, line, "\n"]));
+        }
+    }
+
+    let attach = |file, flag: &str, text: String| Attachment {
+        file,
+        command: format!("mqctl logs {} --tail {LOG_LINES}{flag}", profile.name),
+        reply: CommandOutput::printed(text),
+    };
+    let previous = attach("previous-logs.txt", " --previous", combined.previous);
+    let current = attach("logs.txt", "", combined.current);
+    [current].into_iter().chain(has_restarts.then_some(previous)).collect()
 }
 
 /// Pairs each query with the name of its output file.
@@ -84,11 +115,7 @@ fn calls(snapshot: &Snapshot) -> Vec<(&'static str, CommandSpec)> {
     let mut calls = vec![
         ("helm-version.txt", helm::version()),
         ("kubernetes-version.json", kubectl::versions(target)),
-        ("logs.txt", kubectl::logs(target, Some(LOG_LINES))),
     ];
-    if cluster.pods.iter().any(|pod| pod.restarts > 0) {
-        calls.push(("previous-logs.txt", kubectl::previous_logs(target, Some(LOG_LINES))));
-    }
     if let Some(pod) = cluster.ready().next() {
         calls.push((DEFINITIONS, rabbitmq::definitions::export().on(target, pod)));
     }

@@ -54,7 +54,7 @@ impl BundleEvidence {
         let attached = self
             .attachments
             .iter()
-            .map(|attachment| (attachment.call.to_string(), &attachment.reply));
+            .map(|attachment| (attachment.command.clone(), &attachment.reply));
 
         let mut names = Vec::new();
         for (command, reply) in calls.chain(attached) {
@@ -77,10 +77,9 @@ impl BundleEvidence {
         }
 
         let mut attachments = Vec::new();
-        for Attachment { file, call, reply } in &self.attachments {
-            let command = call.to_string();
-            let masked = redactor.reply(&command, reply);
-            attachments.push(SavedCall::add(&mut files, file, &command, masked));
+        for Attachment { file, command, reply } in &self.attachments {
+            let masked = redactor.reply(command, reply);
+            attachments.push(SavedCall::add(&mut files, file, command, masked));
         }
 
         let mut profile = self.profile.clone();

@@ -16,7 +16,6 @@ use crate::diagnosis::outage::evidence::probe_script::doctor_script;
 use crate::diagnosis::outage::evidence::read_brokers::{
     PodOutput, ProbeOutput, all_pods, probe_held_back_pod, run_in_parallel,
 };
-use crate::diagnosis::outage::evidence::{long_log, unread};
 use crate::diagnosis::symptoms;
 use crate::error::{ErrorKind, kind_of};
 use crate::kube::kubectl;
@@ -28,6 +27,7 @@ use crate::live::applications::{PodScan, Wanted};
 use crate::live::boot_definitions::BootDefinitions;
 use crate::live::client_path::ClientPath;
 use crate::live::failed_read::{FailedRead, Read};
+use crate::live::logs::LogReader;
 use crate::live::nodes;
 use crate::live::observe::events::EventScope;
 use crate::live::observe::readable::{Observation, Replies};
@@ -40,7 +40,6 @@ use crate::live::stored_revision;
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::log::Logs;
-use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::system::parallel;
 use crate::system::process::CommandOutput;
 use crate::system::secret::SecretStore;
@@ -58,8 +57,8 @@ pub(crate) struct DoctorInput<'a> {
     pub(crate) secrets: &'a SecretStore,
 }
 
-/// Takes a snapshot of the release. Pod names are known up front, so it reads the objects, the logs
-/// and every broker in parallel, and then reads the pods' nodes. It makes further calls only if a
+/// Takes a snapshot of the release. Pod names are known up front, so it reads the objects and every
+/// broker in parallel, and then the logs and the pods' nodes. It makes further calls only if a
 /// broker or a client is failing, or the Helm record uses an API that some clusters don't serve.
 ///
 /// # Errors
@@ -69,9 +68,8 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let Release { target, names, .. } = release;
 
     let query = StateQuery::new(release, &[]);
-    let FirstReplies { cluster, logs, probes, mut redactor, mut client_path, scan } =
+    let FirstReplies { cluster, probes, mut redactor, mut client_path, scan } =
         run_first_calls(context, input, &query)?;
-    let (logs, probes) = (&logs, &probes);
     context.stop_if_interrupted()?;
 
     let Observation { mut state, objects, records, mut failed } = query.parse(context, &cluster)?;
@@ -81,33 +79,17 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
 
     let release = &state.with_installed_version(release);
     failed.extend(records.chart.as_ref().and_then(|chart| chart.unread_services.clone()));
-    silent_nodes::mark(&mut state.pods, &names.pods, probes);
-    let logs = if state.lost_pods().is_empty() {
-        logs
-    } else {
-        let of_others = kubectl::logs(&state.reachable(target), Some(LOG_LINES));
-        &context.tools.run(&of_others)?
-    };
-    failed.extend(unread::logs_failure(logs, &state.pods, &names.container));
+    silent_nodes::mark(&mut state.pods, &names.pods, &probes);
 
     let pods = all_pods(names, &state);
-    let probes = pods.iter().zip(probes).map(|(pod, reply)| Some(ProbeOutput::new(pod, reply)));
-    let mut outputs = PodOutput {
-        logs: Logs { current: logs.stdout.to_string(), previous: String::new() },
-        probes: probes.collect(),
-        failed,
-    };
+    redactor.add_credentials(state.secret.as_ref());
+    let (logs, unread_log) = fetch_logs(context, target, &pods, &probes, &redactor);
+    failed.extend(unread_log);
+
+    let probes = pods.iter().zip(&probes).map(|(pod, reply)| Some(ProbeOutput::new(pod, reply)));
+    let mut outputs = PodOutput { logs, probes: probes.collect(), failed };
     fetch_unready_details(context, release, &mut state, &mut outputs)?;
     fetch_volume_nodes(&context.tools, release, &mut state)?;
-
-    redactor.add_credentials(state.secret.as_ref());
-    long_log::complete(context, target, &state, &redactor, &mut outputs.logs)?;
-    for logs in outputs.logs.iter_mut() {
-        // Decoding joins lines, after which the line count no longer reveals a truncated log.
-        *logs = without_cut_events(logs, &pods, &names.container);
-    }
-    add_log_files(context, target, &pods, &mut outputs.logs.current);
-    outputs.logs = outputs.logs.map(|logs| redactor.redact(logs));
 
     symptoms::redact_messages(&mut state.pods, state.events.as_mut_slice(), |text| {
         redactor.redact(text)
@@ -262,8 +244,6 @@ fn render_profile(
 
 struct FirstReplies {
     cluster: Replies,
-    /// One call reads the logs of all pods.
-    logs: CommandOutput,
     /// One per pod.
     probes: Vec<CommandOutput>,
     redactor: Redactor,
@@ -280,17 +260,14 @@ fn run_first_calls(
     let DoctorInput { release, secrets } = *input;
     let Release { profile, target, names } = release;
 
-    // The logs come first, followed by one probe per pod.
-    let mut calls = vec![kubectl::logs(target, Some(LOG_LINES))];
-    calls.extend(names.pods.iter().map(|pod| {
+    let probe = |pod: &String| {
         let script = doctor_script(pod, names, &profile.credentials.username, secrets);
         kubectl::exec_script(target, pod, &names.container, script)
-    }));
-
-    let mut give_up = |so_far: &[CommandOutput]| {
-        let silent = silent_nodes::find(&context.tools, target, &names.pods, &so_far[1..]);
-        silent.into_iter().flat_map(|pod| [0, 1 + pod]).collect()
     };
+    let calls: Vec<_> = names.pods.iter().map(probe).collect();
+
+    let mut give_up =
+        |so_far: &[CommandOutput]| silent_nodes::find(&context.tools, target, &names.pods, so_far);
     let grace_period = silent_nodes::GRACE_PERIOD;
 
     // The brokers take the longest to respond, which leaves time for everything else.
@@ -307,9 +284,8 @@ fn run_first_calls(
             context.tools.run_all_watching(&calls, secrets, grace_period, &mut give_up)
         });
 
-    let mut probes = replies.into_iter().collect::<Result<Vec<_>>>()?;
-    let logs = probes.remove(0);
-    Ok(FirstReplies { cluster, logs, probes, redactor, client_path, scan })
+    let probes = replies.into_iter().collect::<Result<Vec<_>>>()?;
+    Ok(FirstReplies { cluster, probes, redactor, client_path, scan })
 }
 
 fn pod_specs(objects: &Objects) -> Vec<PodSpec> {
@@ -318,8 +294,35 @@ fn pod_specs(objects: &Objects) -> Vec<PodSpec> {
     pods.filter_map(|pod| Some(objects::read::<Pod>(pod).ok()?.spec)).collect()
 }
 
-/// Reads what's only needed when pods aren't ready: previous container logs, pods at the start
-/// gate, and events.
+/// Returns the masked logs in pod order, and the first failure.
+fn fetch_logs(
+    context: &Context,
+    target: &Target,
+    pods: &[BrokerPod],
+    probes: &[CommandOutput],
+    redactor: &Redactor,
+) -> (Vec<Logs>, Option<FailedRead>) {
+    // If no node responded, none counts as lost, but asking for their logs would hang all the same.
+    let mut pods = pods.to_vec();
+    let mut skipped = None;
+    for (pod, reply) in pods.iter_mut().zip(probes) {
+        if pod.state != PodState::NodeLost && silent_nodes::is_silent(reply) {
+            pod.state = PodState::NodeLost;
+            skipped = Some(FailedRead::from_reply(Read::Logs, reply));
+        }
+    }
+
+    // Previous containers only matter while a broker is failing.
+    let now = Timestamp(context.now().as_second());
+    let is_failing = pods.iter().any(|pod| pod.may_be_failing(now));
+    let reader = LogReader::new(&context.tools, target).with_previous(is_failing);
+
+    let (logs, failed) = reader.read_for_diagnosis(&pods, redactor);
+    let masked = logs.iter().map(|logs| logs.map(|log| redactor.redact(log)));
+    (masked.collect(), failed.or(skipped))
+}
+
+/// Reads what's only needed when pods aren't ready: pods at the start gate, and events.
 fn fetch_unready_details(
     context: &Context,
     release: &Release,
@@ -331,10 +334,8 @@ fn fetch_unready_details(
     let held_back: Vec<(usize, &BrokerPod)> =
         pods.iter().enumerate().filter(|(_, pod)| pod.state == PodState::HeldBack).collect();
 
-    // The previous container only matters if the broker is failing, so skip the call for healthy
-    // pods. A running container may have restarted since we read its pod.
     let now = Timestamp(context.now().as_second());
-    let needs_previous_logs =
+    let is_failing =
         pods.iter().any(|pod| pod.may_be_failing(now) && (pod.restarts > 0 || pod.is_running()));
 
     // Once a broker is ready again, only an event can tell whether a probe restarted it.
@@ -344,7 +345,7 @@ fn fetch_unready_details(
         failed.is_some_and(|failed| failed.missing_permission().is_none())
     });
     let is_installed = state.stateful_set.is_some() || state.rabbitmq_cluster.is_some();
-    let needs_events = needs_previous_logs
+    let needs_events = is_failing
         || (is_installed && !pods.iter().all(BrokerPod::gets_traffic))
         || has_just_restarted
         || is_silent;
@@ -353,46 +354,13 @@ fn fetch_unready_details(
     for (_, pod) in &held_back {
         calls.push(probe_held_back_pod(target, names, &pod.name));
     }
-    if needs_previous_logs {
-        calls.push(kubectl::previous_logs(&state.reachable(target), Some(LOG_LINES)));
-    }
 
     let mut replies = run_in_parallel(context, &calls, &SecretStore::default())?.into_iter();
     for (index, pod) in held_back {
         outputs.probes[index] = replies.next().map(|reply| ProbeOutput::new(pod, &reply));
     }
-    if needs_previous_logs && let Some(logs) = replies.next() {
-        outputs.logs.previous = logs.stdout.to_string();
-    }
     if needs_events {
         outputs.failed.extend(state.fetch_events(&context.tools, target, EventScope::WithNodes)?);
     }
     Ok(())
-}
-
-fn without_cut_events(logs: &str, pods: &[BrokerPod], container: &str) -> String {
-    let mut whole_events = String::new();
-    for pod in pods {
-        let prefix = long_log::line_prefix(pod, container);
-        let lines: Vec<&str> = logs.lines().filter(|line| line.starts_with(&prefix)).collect();
-        whole_events += &trusted::without_cut_event(&lines.join("\n"));
-        whole_events.push('\n');
-    }
-    whole_events
-}
-
-/// A broker that logs to a file says nothing about its clients on the console.
-fn add_log_files(context: &Context, target: &Target, pods: &[BrokerPod], logs: &mut String) {
-    for pod in pods.iter().filter(|pod| pod.state == PodState::Ready) {
-        let console = kubectl::container_lines(logs, &pod.name, &target.container);
-        let Some(file) = symptoms::fetch_log_file(&context.tools, target, pod, &console) else {
-            continue;
-        };
-
-        // The excerpt may begin in the middle of a name that a client chose.
-        let prefix = long_log::line_prefix(pod, &target.container);
-        for line in trusted::without_first_event(&file).lines() {
-            logs.extend([&prefix, line, "\n"]);
-        }
-    }
 }

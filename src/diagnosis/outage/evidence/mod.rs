@@ -19,7 +19,6 @@ pub mod absence;
 pub mod broker_reading;
 pub mod damage;
 pub mod last_run;
-pub(crate) mod long_log;
 pub mod metadata_repair;
 pub mod probe_script;
 pub mod read_brokers;

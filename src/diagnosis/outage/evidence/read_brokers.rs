@@ -9,13 +9,14 @@ use super::damage::Damage;
 use super::last_run::LastRun;
 use super::probe_script::{script, script_for_vm};
 use super::saved_readings::SavedReadings;
-use super::{BrokerEvidence, Evidence, long_log, unread};
+use super::{BrokerEvidence, Evidence};
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::diagnosis::catalog::Name;
 use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::live::failed_read::{FailedRead, Read};
+use crate::live::logs::LogReader;
 use crate::live::observe::events::pod_rejection;
 use crate::live::redactor::Redactor;
 use crate::live::state::{BrokerPod, ClusterState, PodState};
@@ -23,6 +24,7 @@ use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::rabbitmq::log::{Logs, events};
 use crate::rabbitmq::{self, BootPhase};
+use crate::system::parallel;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
@@ -92,8 +94,8 @@ pub(crate) struct PartialReading {
 /// Raw logs and probe output.
 #[derive(Default)]
 pub struct PodOutput {
-    /// The current and previous container logs for all pods, each line prefixed with its pod name.
-    pub logs: Logs,
+    /// In pod order.
+    pub logs: Vec<Logs>,
     /// In pod order, with `None` for pods that weren't probed.
     pub probes: Vec<Option<ProbeOutput>>,
     /// Reads that got no usable response. For `doctor`, `Snapshot::new` adds the failed probes.
@@ -122,16 +124,19 @@ pub(crate) fn read_brokers(context: &Context, request: &ReadRequest<'_>) -> Resu
     let Release { target, names, .. } = request.release;
     let pods = all_pods(names, request.state);
 
-    let mut calls = log_calls(target, request.state);
-    let log_count = calls.len();
     let probes: Vec<_> = pods.iter().map(|pod| probe_call(target, names, pod)).collect();
-    calls.extend(probes.iter().flatten().cloned());
+    let calls: Vec<_> = probes.iter().flatten().cloned().collect();
+    let redactor = Redactor::new(String::new(), &request.state.secret);
+    let reader = LogReader::new(&context.tools, target).with_previous(true);
 
-    let replies = run_in_parallel(context, &calls, &SecretStore::default())?;
+    let ((logs, unread_log), answers) = parallel::both(
+        || reader.read_for_diagnosis(&pods, &redactor),
+        || run_in_parallel(context, &calls, &SecretStore::default()),
+    );
+    let answers = answers?;
     context.stop_if_interrupted()?;
-    let (logs, answers) = replies.split_at(log_count);
 
-    let mut outputs = PodOutput::default();
+    let mut outputs = PodOutput { logs, ..PodOutput::default() };
     let mut answers = answers.iter();
     for (pod, probe) in pods.iter().zip(&probes) {
         let answer = if probe.is_some() { answers.next() } else { None };
@@ -140,14 +145,7 @@ pub(crate) fn read_brokers(context: &Context, request: &ReadRequest<'_>) -> Resu
         outputs.failed.extend(output.iter().flat_map(|output| output.unavailable_facts(pod)));
         outputs.probes.push(output);
     }
-    for (log, reply) in outputs.logs.iter_mut().zip(logs) {
-        *log = reply.stdout.to_string();
-    }
-    if let Some(current_logs) = logs.first() {
-        outputs.failed.extend(unread::logs_failure(current_logs, &pods, &names.container));
-    }
-    let redactor = Redactor::new(String::new(), &request.state.secret);
-    long_log::complete(context, target, request.state, &redactor, &mut outputs.logs)?;
+    outputs.failed.extend(unread_log);
 
     let mut brokers = parse_outputs(names, pods, &outputs);
     for broker in &mut brokers {
@@ -225,29 +223,13 @@ pub(crate) fn parse_outputs(
             _ => Err(pod.state.to_string()),
         };
 
-        let untrusted_logs = outputs
-            .logs
-            .map(|of_all_pods| kubectl::container_lines(of_all_pods, &pod.name, &names.container));
+        let untrusted_logs = outputs.logs[index].clone();
         let logs = untrusted_logs.map(trusted::trusted);
 
         let claim = names.claims[index].clone();
         brokers.push(PartialReading { pod, claim, absence: None, reading, logs, untrusted_logs });
     }
     brokers
-}
-
-/// Returns the calls that read the current container logs, plus the previous ones if any pod has
-/// restarted.
-fn log_calls(target: &Target, state: &ClusterState) -> Vec<CommandSpec> {
-    let target = &state.reachable(target);
-    let mut calls = Vec::new();
-    if !state.pods.is_empty() {
-        calls.push(kubectl::logs(target, Some(LOG_LINES)));
-    }
-    if state.pods.iter().any(|pod| pod.restarts > 0) {
-        calls.push(kubectl::previous_logs(target, Some(LOG_LINES)));
-    }
-    calls
 }
 
 /// Returns the call that probes a pod, either in the broker's container or in the start gate that's

@@ -5,47 +5,11 @@ use super::broker_reading::{BrokerReading, VmReport};
 use super::probe_script::ProbeResult;
 use super::read_brokers::ProbeOutput;
 use crate::diagnosis::health::unanswered::{must_answer, silent};
-use crate::kube::kubectl;
-use crate::live::failed_read::{FailedRead, Read};
+use crate::live::failed_read::FailedRead;
 use crate::live::state::{BrokerPod, PodState};
-use crate::system::process::CommandOutput;
 
 /// The last line that the probe prints.
 const END: &str = "@@ end";
-
-/// Returns why the logs are unusable. Every ready pod has logged at least one line, so an empty log
-/// means the read failed.
-pub(crate) fn logs_failure(
-    reply: &CommandOutput,
-    pods: &[BrokerPod],
-    container: &str,
-) -> Option<FailedRead> {
-    if !reply.success() {
-        return (!pods.is_empty()).then(|| FailedRead::from_reply(Read::Logs, reply));
-    }
-
-    let lacks_a_log = pods.iter().any(|pod| {
-        pod.state == PodState::Ready
-            && kubectl::container_lines(&reply.stdout, &pod.name, container).is_empty()
-    });
-    // The Erlang VM's final message has no trailing newline.
-    let last_line = reply.stdout.rsplit('\n').next().unwrap_or_default();
-    let is_end_of_vm = pods.iter().any(|pod| {
-        pod.state != PodState::Ready
-            && !kubectl::container_lines(last_line, &pod.name, container).is_empty()
-    });
-    let is_cut_off = !last_line.is_empty() && !is_end_of_vm;
-    if !lacks_a_log && !is_cut_off {
-        return None;
-    }
-
-    Some(match kubectl::log_errors(&reply.stdout).next() {
-        Some(line) => {
-            FailedRead::from_failure(Read::Logs, kubectl::from_error_line("kubectl logs", line))
-        }
-        None => FailedRead::from_reply(Read::Logs, reply),
-    })
-}
 
 impl ProbeOutput {
     /// Whether the container exited between the reading of its status and the probe.

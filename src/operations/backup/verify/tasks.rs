@@ -14,6 +14,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::pod::Pod;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::live::logs::LogReader;
 use crate::operations::backup::counts::CountComparison;
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::Backup;
@@ -94,9 +95,8 @@ fn await_leaders(run: &Execution<'_>, manifest: &Manifest, size: usize) -> Resul
         if let Some(ended) = fetch_pods(run)?.iter().find(|pod| Stage::of(&pod.status).has_ended())
         {
             let name = &ended.metadata.name;
-            let args = ["logs", name, "--container", &target.container, "--tail=2000"];
-            let log = run.run(&kubectl::call(target, &args))?;
-            let reasons = events::reasons(&trusted::trusted(&log.stdout)).join("; ");
+            let log = LogReader::new(&run.context.tools, target).with_lines(2000).read(name);
+            let reasons = events::reasons(&trusted::trusted(&log.logs.current)).join("; ");
             bail!("the copy of `{name}` failed to start: {:.600}", one_line(&reasons));
         }
 

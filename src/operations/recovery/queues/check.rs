@@ -12,17 +12,15 @@ use crate::chart::ResourceNames;
 use crate::diagnosis::catalog::discarded;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
-use crate::engine::{Plan, Task, wait};
+use crate::engine::{Task, wait};
 use crate::error::{ErrorKind, Failure};
-use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::live::logs::{BrokerLog, LogReader};
 use crate::operations::recovery::take_over::list;
 use crate::rabbitmq::log::stamp;
-use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{self, Queue, QueueName, QueueOverview};
-use crate::system::process::CommandOutput;
 use crate::text::numbers::format_number;
 use crate::text::plurals::{count, named};
 use crate::text::{Text, mqctl};
@@ -97,8 +95,12 @@ impl Task for WaitForQueueLeaders {
             return Err(leaderless_error(pod, &overview).into());
         }
 
-        let logs = read_logs(run)?;
-        let discarded = discarded_at_startup(run, &logs.stdout);
+        // Reading from a pod whose node is gone would hang.
+        let mut present = run.plan.names.pods.clone();
+        present.retain(|pod| !run.report.absent.contains(pod));
+        let logs = LogReader::new(&run.context.tools, &run.plan.target).read_each(&present);
+        let discarded = discarded_at_startup(run, &present, &logs);
+
         let counts = run.report.output::<CountCheck>();
         let state = if down.is_empty() {
             "each with a leader".to_owned()
@@ -118,30 +120,22 @@ impl Task for WaitForQueueLeaders {
         counts.is_loss_confirmed = run.plan.impact().is_destructive();
         counts.down = down;
         counts.discarded = discarded;
-        counts.is_log_unread =
-            !logs.success() || kubectl::log_errors(&logs.stdout).next().is_some();
+        counts.is_log_unread = logs.iter().any(|log| log.failed.is_some());
         counts.after = Some(overview);
         Ok(counts.require_no_unplanned_loss()?)
     }
 }
 
-fn read_logs(run: &Execution<'_>) -> Result<CommandOutput> {
-    let Plan { target, names, .. } = run.plan;
-
-    // kubectl would hang on a pod whose node is gone.
-    let absent = names.pods.iter().filter(|pod| run.report.absent.contains(pod));
-    let present = target.without_pods(absent.map(String::as_str));
-    run.run(&kubectl::logs(&present, Some(LOG_LINES)))
-}
-
 /// Describes the data that the brokers discarded at startup. After a full outage there is no earlier
 /// count to compare with, so only their logs can show such a loss.
-fn discarded_at_startup(run: &Execution<'_>, logs: &str) -> BTreeSet<String> {
-    let Plan { target, names, .. } = run.plan;
-    let reports = names.pods.iter().flat_map(|pod| {
-        discarded::reports(pod, &kubectl::container_lines(logs, pod, &target.container))
-    });
-    let mut losses = discarded::losses(reports.collect(), names.pods.len());
+fn discarded_at_startup(
+    run: &Execution<'_>,
+    pods: &[String],
+    logs: &[BrokerLog],
+) -> BTreeSet<String> {
+    let logs = pods.iter().zip(logs);
+    let reports = logs.flat_map(|(pod, log)| discarded::reports(pod, &log.logs.current));
+    let mut losses = discarded::losses(reports.collect(), run.plan.names.pods.len());
 
     // A broker that kept running may still have an old report in its log. Mnesia's have no time.
     let earliest = run.context.now().as_second() - discarded::REPORTED_FOR;

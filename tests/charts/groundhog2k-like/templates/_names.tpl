@@ -55,8 +55,8 @@ cluster_formation.target_cluster_size_hint = {{ int .Values.replicaCount }}
 {{- end -}}
 {{- end }}
 
+{{/* This replaces the image's configuration, so the broker logs to a file. */}}
 {{- define "rabbitmq.conf" -}}
-log.console = true
 loopback_users.guest = false
 {{ include "rabbitmq.login" . }}
 {{ .Values.customConfig }}

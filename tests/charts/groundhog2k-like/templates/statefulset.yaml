@@ -60,7 +60,6 @@ spec:
             {{- end }}
             - {name: RABBITMQ_NODENAME, value: rabbit@{{ eq . "hostname" | ternary (printf "$(NODE_NAME).%s" (include "rabbitmq.domain" $)) "$(POD_IP)" }}}
             {{- end }}
-            - {name: RABBITMQ_LOGS, value: "-"}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

@@ -15,7 +15,7 @@ use crate::text::printable::printable;
 static CODES: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         "\\b((1[0-2]|[3-9])[0-9],\\s*\
-         (\\[pod/[^\\]]+\\] ([0-9-]+ [0-9:.+-]+ \\[[a-z]+\\] <[0-9.]+>)?\\s*)?\
+         (\\[pod/[^\\]]+\\] )?([0-9-]+ [0-9:.+-]+ \\[[a-z]+\\] <[0-9.]+>)?\\s*\
          ){5,}[0-9]+",
     )
 });

@@ -12,7 +12,7 @@ use crate::engine::wait;
 use crate::kube::kubectl;
 use crate::kube::objects::pod::{Pod, StateDetails};
 use crate::kube::objects::{self, Event};
-use crate::kube::read::Read;
+use crate::live::logs::LogReader;
 use crate::live::state::{BrokerPod, PodState};
 use crate::rabbitmq::log::events;
 use crate::rabbitmq::tls_login::{self, TlsLogin};
@@ -130,10 +130,8 @@ impl Watch<'_, '_> {
     }
 
     fn log(&self, pod: &str) -> String {
-        match self.run.context.tools.read_log(&self.run.plan.target, pod, 2000, false) {
-            Read::Found(log) => log,
-            Read::Absent | Read::Unknown(_) => String::new(),
-        }
+        let reader = LogReader::new(&self.run.context.tools, &self.run.plan.target);
+        reader.with_lines(2000).read(pod).logs.current
     }
 
     /// Readiness only proves that one port is open. Other listeners and plugins can still fail.

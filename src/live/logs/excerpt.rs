@@ -5,18 +5,10 @@
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Read};
 
-use anyhow::Result;
 use memchr::memmem::Finder;
 
-use crate::context::Context;
-use crate::kube::kubectl;
-use crate::kube::target::Target;
-use crate::live::redactor::Redactor;
-use crate::live::state::{BrokerPod, ClusterState};
-use crate::rabbitmq::log::Logs;
 use crate::rabbitmq::log::stamp::{self, Stamp};
 use crate::rabbitmq::log::trusted::LOG_LINES;
-use crate::system::timestamp::Timestamp;
 
 /// The most lines to keep per event, such as a crash report that dumps an Erlang process's state.
 const MAX_EVENT_LINES: usize = 60;
@@ -30,73 +22,10 @@ const BLOCK: usize = 64 << 10;
 /// Fragments of non-error lines that show how a run went. The rules and `LastRun` depend on them.
 const STEPS: &str = include_str!("log_steps.txt");
 
-/// Replaces each unready pod's log, if truncated, with the relevant lines from its full log.
-///
-/// # Errors
-/// Fails if kubectl cannot be started.
-pub(crate) fn complete(
-    context: &Context,
-    target: &Target,
-    state: &ClusterState,
-    redactor: &Redactor,
-    Logs { current, previous }: &mut Logs,
-) -> Result<()> {
-    let target = &state.reachable(target);
-    let now = Timestamp(context.now().as_second());
-    let pods: Vec<&BrokerPod> = state.pods.iter().filter(|pod| pod.may_be_failing(now)).collect();
-    let mask_secrets = &|text: &str| redactor.redact(text);
-
-    for (log, is_previous) in [(current, false), (previous, true)] {
-        let mut prefixes: Vec<String> =
-            pods.iter().map(|pod| line_prefix(pod, &target.container)).collect();
-        prefixes.retain(|prefix| is_truncated(log, prefix));
-        if prefixes.is_empty() {
-            continue;
-        }
-
-        let call = if is_previous {
-            kubectl::previous_logs(target, None)
-        } else {
-            let first_start = pods
-                .iter()
-                .filter(|pod| prefixes.contains(&line_prefix(pod, &target.container)))
-                .map(|pod| pod.started.as_deref())
-                .min();
-            kubectl::logs_since(target, first_start.flatten())
-        };
-        let reply = context
-            .tools
-            .streaming(target)?
-            .run_filtered(&call, &|output| excerpts(output, &prefixes, mask_secrets))?;
-
-        if reply.success() {
-            let others =
-                log.lines().filter(|line| !prefixes.iter().any(|prefix| line.starts_with(prefix)));
-            *log = others.flat_map(|line| [line, "\n"]).chain([reply.stdout.as_str()]).collect();
-        }
-    }
-    Ok(())
-}
-
-/// What `kubectl logs --prefix` prepends to each line from this container.
-pub(crate) fn line_prefix(pod: &BrokerPod, container: &str) -> String {
-    format!("[pod/{}/{container}] ", pod.name)
-}
-
-/// Returns whether the pod's log hit the line limit, meaning there may be more.
-fn is_truncated(log: &str, prefix: &str) -> bool {
-    log.lines().filter(|line| line.starts_with(prefix)).count() >= LOG_LINES as usize
-}
-
-/// Returns the relevant lines and the log tail for each pod in `prefixes`.
-fn excerpts(
-    output: &mut dyn Read,
-    prefixes: &[String],
-    mask_secrets: &dyn Fn(&str) -> String,
-) -> String {
+/// Returns a log's relevant lines and its tail.
+pub(super) fn of(output: &mut dyn Read, mask_secrets: &dyn Fn(&str) -> String) -> String {
     let steps: Vec<Finder<'_>> = STEPS.lines().map(Finder::new).collect();
-    let mut excerpts: Vec<LogExcerpt<'_>> =
-        prefixes.iter().map(|prefix| LogExcerpt::new(prefix)).collect();
+    let mut excerpt = LogExcerpt::default();
 
     each_block(output, &mut |block| {
         // Searching the whole block once is much faster than searching line by line.
@@ -114,16 +43,11 @@ fn excerpts(
             while step_offsets.next_if(|offset| *offset < end).is_some() {
                 is_step = true;
             }
-
-            let of_pod =
-                excerpts.iter_mut().find(|excerpt| line.starts_with(excerpt.prefix.as_bytes()));
-            if let Some(excerpt) = of_pod {
-                excerpt.push(&line[excerpt.prefix.len()..], is_step, mask_secrets);
-            }
+            excerpt.push(line, is_step, mask_secrets);
         }
     });
 
-    excerpts.iter().map(LogExcerpt::lines).collect()
+    excerpt.lines()
 }
 
 /// Passes the output to `process` in blocks of complete, newline-terminated lines.
@@ -166,8 +90,7 @@ struct KeptLine {
 
 /// A full log's errors, steps and tail, kept in bounded memory.
 #[derive(Default)]
-struct LogExcerpt<'a> {
-    prefix: &'a str,
+struct LogExcerpt {
     /// The first relevant lines.
     first: Vec<KeptLine>,
     /// The newest relevant lines between `first` and `last`.
@@ -182,11 +105,7 @@ struct LogExcerpt<'a> {
     last_stamp: Vec<u8>,
 }
 
-impl<'a> LogExcerpt<'a> {
-    fn new(prefix: &'a str) -> Self {
-        Self { prefix, ..Self::default() }
-    }
-
+impl LogExcerpt {
     fn push(&mut self, line: &[u8], is_step: bool, mask_secrets: &dyn Fn(&str) -> String) {
         let is_relevant = self.is_failure(line) || is_step;
         let stamp = stamp_of_text(line);
@@ -247,7 +166,7 @@ impl<'a> LogExcerpt<'a> {
         self.event_lines <= MAX_EVENT_LINES
     }
 
-    /// The kept lines in order, each with its prefix and a newline.
+    /// The kept lines in order, each with a newline.
     fn lines(&self) -> String {
         let (newer, older) = self.last.split_at(self.oldest);
         let mut parts: Vec<&[u8]> = Vec::new();
@@ -258,7 +177,7 @@ impl<'a> LogExcerpt<'a> {
                 continue;
             }
             last_stamp = stamp.or(last_stamp);
-            parts.extend([self.prefix.as_bytes(), &line.text, b"\n"]);
+            parts.extend([line.text.as_slice(), b"\n"]);
         }
 
         String::from_utf8(parts.concat())
@@ -280,10 +199,8 @@ mod tests {
 
     /// Returns the excerpt of a log with no trailing newline.
     fn excerpt(lines: impl Iterator<Item = String>) -> Vec<String> {
-        let log: Vec<String> =
-            lines.flat_map(|line| [format!("[b] other {line}"), format!("[a] {line}")]).collect();
-        let text = excerpts(&mut log.join("\n").as_bytes(), &["[a] ".to_owned()], &str::to_owned);
-        text.lines().map(|line| line.strip_prefix("[a] ").unwrap().to_owned()).collect()
+        let log = lines.collect::<Vec<_>>().join("\n");
+        of(&mut log.as_bytes(), &str::to_owned).lines().map(str::to_owned).collect()
     }
 
     fn info(number: usize) -> String {
