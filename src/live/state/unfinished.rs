@@ -89,8 +89,10 @@ impl ClusterState {
     fn is_risky_to_finish(&self, kind: &OperationKind) -> bool {
         use OperationKind as Kind;
 
+        // A shutdown or a recovery lowers `replicas`, so the volumes count too.
         let Some(set) = &self.stateful_set else { return false };
-        if set.replicas == 0 || self.ready().count() < set.replicas as usize {
+        let brokers = self.claims.len().max(set.replicas as usize);
+        if set.replicas == 0 || self.ready().count() < brokers {
             return false;
         }
 

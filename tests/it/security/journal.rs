@@ -207,10 +207,12 @@ fn no_record_makes_a_stop_or_a_delete_the_first_fix() {
             let is_rotation = format!("{kind:?}").contains("Rotate");
             assert!(is_rotation || !page.contains("journal for"), "{kind:?}: {page}");
 
-            if let Some((_, rest)) = page.split_once(label) {
-                let first = rest.split([';', '#', '\n']).next().unwrap().trim();
-                assert!(allowed.contains(&first), "{kind:?}: {page}");
-            }
+            let Some((_, rest)) = page.split_once(label) else {
+                assert!(is_rotation || !page.contains("abandon"), "{kind:?}: {page}");
+                continue;
+            };
+            let first = rest.split([';', '#', '\n']).next().unwrap().trim();
+            assert!(allowed.contains(&first), "{kind:?}: {page}");
         }
     }
 }
