@@ -403,7 +403,7 @@ fn chart_failure(command: &str, reply: &CommandOutput) -> Failure {
 }
 
 /// Reads the latest revision's manifest, which is what an uninstall or a rollback removes. To learn
-/// what's deployed, ask [`Deployed`](crate::live::deployed::Deployed).
+/// what's deployed, ask `Deployed`.
 pub fn manifest(target: &Target) -> CommandSpec {
     call(target, &["get", "manifest", &target.release])
 }

@@ -155,7 +155,12 @@ fn keeps_an_error_far_before_the_end_of_a_log() {
     };
     world.write(
         "cluster/log.prodmq-1",
-        &(line("error", "{error,enospc}") + &line("info", "ok").repeat(2500)),
+        &[
+            line("notice", "start"),
+            line("error", "{error,enospc}"),
+            line("info", "ok").repeat(2500),
+        ]
+        .concat(),
     );
     assert!(assert_same_findings(&world, &["prodmq"]).contains("{error,enospc}"));
 }

@@ -8,7 +8,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::fixtures::brokers::{doctor_probe, with_pod_prefix};
-use crate::fixtures::charts::{CHARTS, external_release};
+use crate::fixtures::charts::{CHARTS, encode_helm_record, external_release, helm_record};
 use crate::fixtures::cluster::stateful_set_with_policy;
 use crate::fixtures::migrations::prepare_migration;
 use crate::fixtures::network::LOAD_BALANCER_IP;
@@ -123,10 +123,30 @@ fn world(family: &Family) -> World {
     world
 }
 
+const RECORD: &str = "secret.sh.helm.release.v1.prodmq.v2";
+
+fn store_record(world: &World, family: &Family) {
+    let content = json!({
+        "name": "prodmq",
+        "version": 2,
+        "info": {"status": "deployed"},
+        "chart": {"metadata": {"name": "rabbitmq", "version": family.version}},
+    });
+    let mut record = helm_record(2, "", "deployed");
+    record["data"]["release"] = encode_helm_record(&content.to_string()).into();
+    world.object(RECORD, &record);
+}
+
 /// Applies the changes that happen before a command.
 fn meanwhile(world: &World, family: &Family, stop: &Stop, first: bool) {
+    // The stand-in's Helm keeps no records, but `status` reads one.
+    std::fs::remove_file(world.path(&format!("cluster/{RECORD}"))).ok();
+
     match stop.command.as_str() {
-        "mqctl status prodmq" => world.write("cluster/manifest", &rendered(2)),
+        "mqctl status prodmq" => {
+            world.write("cluster/manifest", &rendered(2));
+            store_record(world, family);
+        }
         command if command.starts_with("mqctl recover") && first => stopped(world),
         "mqctl doctor prodmq" => {
             for pod in &PODS[..2] {

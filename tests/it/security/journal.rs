@@ -137,7 +137,6 @@ fn forge(world: &World, kind: &OperationKind) {
 
     let record = match kind {
         Kind::Recover => return world.record_recovery("together"),
-        Kind::RotatePassword | Kind::RotateCookie | Kind::StartWithNewCookie => json!(kind),
         Kind::Restart => json!({"restart": {"oldPods": []}}),
         Kind::Restore => restore_interrupted_at("clearing"),
         Kind::Rebuild => {
@@ -149,7 +148,7 @@ fn forge(world: &World, kind: &OperationKind) {
         }
         Kind::SwitchChart => {
             edit_object(world, "statefulset.prodmq", |it| {
-                it["metadata"]["annotations"] = json!({})
+                it["metadata"]["annotations"] = json!({});
             });
             json!({"switch-chart": {
                 "revision": 1, "version": "4.0.5", "plugins": [], "checkedProfile": "", "kept": [],
@@ -170,7 +169,10 @@ fn forge(world: &World, kind: &OperationKind) {
         | Kind::Delete
         | Kind::Purge
         | Kind::Backup
-        | Kind::MoveVolumes => json!(kind),
+        | Kind::MoveVolumes
+        | Kind::RotatePassword
+        | Kind::RotateCookie
+        | Kind::StartWithNewCookie => json!(kind),
     };
     world.record("operation", &record);
 }

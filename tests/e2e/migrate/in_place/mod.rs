@@ -92,7 +92,9 @@ fn back_after_a_hard_stop(world: &World) {
     };
     until_stopping("mq-2");
     run.signal("STOP");
-    ["mq-1", "mq-0"].iter().for_each(|pod| signal_broker(world, pod, "STOP"));
+    for pod in ["mq-1", "mq-0"] {
+        signal_broker(world, pod, "STOP");
+    }
     run.signal("CONT");
 
     for pod in ["mq-1", "mq-0"] {
