@@ -13,16 +13,20 @@ use crate::commands::options::watch::Frame;
 use crate::context::Context;
 use crate::diagnosis::doctor::snapshot::client_log;
 use crate::error::exit_code::ExitCode;
+use crate::kube::kubectl;
+use crate::kube::objects::pod::Pod;
 use crate::kube::target::Target;
 use crate::live::applications::{Addresses, Applications, PodScan};
 use crate::live::failed_read::FailedRead;
 use crate::live::logs::LogReader;
+use crate::live::redactor::Redactor;
 use crate::profile::Release;
 use crate::rabbitmq::traffic::{Client, ClientId, Counter, Part, QueueSelection, TrafficQuery};
 use crate::system::timestamp::Timestamp;
 use crate::text::numbers::{format_number, format_rate};
 use crate::text::plurals::{count, named};
 use crate::ui::document::Document;
+use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
 /// Below this, idle connections and channels aren't reported, since every quiet publisher has one.
@@ -61,7 +65,7 @@ pub(super) fn run(args: &ClientsListArgs, context: &Context) -> Result<ExitCode>
     args.sampling.show(context, args.name.as_deref(), &|release| {
         let mut applications = Applications::fetch(context, release, &query)?;
         if applications.traffic.count(Counter::RefusedLogins).total > 0 {
-            let refused = fetch_refused_logins(context, &release.target, &applications.brokers);
+            let refused = fetch_refused_logins(context, &release.target, &applications.brokers)?;
             applications.traffic.add_logged_refusals(refused);
 
             let scan = PodScan::begin(&context.tools, &release.target);
@@ -78,10 +82,24 @@ pub(super) fn run(args: &ClientsListArgs, context: &Context) -> Result<ExitCode>
     })
 }
 
-fn fetch_refused_logins(context: &Context, target: &Target, pods: &[String]) -> Vec<ClientId> {
+fn fetch_refused_logins(
+    context: &Context,
+    target: &Target,
+    pods: &[String],
+) -> Result<Vec<ClientId>> {
+    // A client may have sent its password as the username.
+    let subjects: Vec<String> = pods.iter().map(|pod| format!("pod/{pod}")).collect();
+    let found: Vec<Pod> = context.tools.read(&kubectl::get(target, &subjects)).parse()?;
+    let redactor = Redactor::fetch(&context.tools, target, found.iter().map(|pod| &pod.spec), []);
+
     let logs = LogReader::new(&context.tools, target).read_each(pods);
+    if let Some(failed) = logs.iter().find_map(|log| log.failed.as_ref()) {
+        output::print_warning(format!("refused logins may be missing: {}", failed.reason));
+    }
+
     let now = Timestamp(context.now().as_second());
-    logs.iter().flat_map(|log| client_log::refused_logins(&log.logs.current, now)).collect()
+    let masked: Vec<String> = logs.iter().map(|log| redactor.redact(&log.logs.current)).collect();
+    Ok(masked.iter().flat_map(|log| client_log::refused_logins(log, now)).collect())
 }
 
 /// `None` if the rates are unknown.

@@ -107,7 +107,8 @@ struct LogExcerpt {
 
 impl LogExcerpt {
     fn push(&mut self, line: &[u8], is_step: bool, mask_secrets: &dyn Fn(&str) -> String) {
-        let is_relevant = self.is_failure(line) || is_step;
+        // The first event may be incomplete, so the caller drops it. That must not hit another one.
+        let is_relevant = self.is_failure(line) || is_step || self.last.is_empty();
         let stamp = stamp_of_text(line);
         let is_continuation = stamp == Some(self.last_stamp.as_slice());
         if let Some(stamp) = stamp {

@@ -71,7 +71,9 @@ impl<'a> LogReader<'a> {
 
         if let Some(file) = LogFile::behind(&log.logs.current) {
             match self.read_file(pod, &file) {
-                Ok(in_file) => {
+                // RabbitMQ prints its reason for exiting on the console.
+                Ok(None) => {}
+                Ok(Some(in_file)) => {
                     file::merge(&mut log.logs.current, &in_file.current);
                     file::merge(&mut log.logs.previous, &in_file.previous);
                 }
@@ -146,7 +148,10 @@ impl<'a> LogReader<'a> {
     /// `None` if the console gives no sign of a file.
     pub(crate) fn read_beyond_console(self, pod: &str) -> Option<Result<Logs, FailedRead>> {
         let console = self.with_lines(LOG_LINES).read_console(pod, false).ok()?;
-        Some(self.read_file(pod, &LogFile::behind(&console)?))
+        let read = self.read_file(pod, &LogFile::behind(&console)?).transpose();
+        Some(
+            read.unwrap_or_else(|| Err(FailedRead::new(Read::Logs, "its container isn't running"))),
+        )
     }
 
     fn read_console(self, pod: &str, is_previous: bool) -> Result<String, FailedRead> {
@@ -157,15 +162,14 @@ impl<'a> LogReader<'a> {
         }
     }
 
-    /// The file is out of reach while the container isn't running. That's not a failure, because
-    /// RabbitMQ prints its reason for exiting on the console.
-    fn read_file(self, pod: &str, file: &LogFile) -> Result<Logs, FailedRead> {
+    /// Returns `None` while the container isn't running, which puts the file out of reach.
+    fn read_file(self, pod: &str, file: &LogFile) -> Result<Option<Logs>, FailedRead> {
         let failed = |error| FailedRead::from_error(Read::Logs, error);
 
         let query = kubectl::get(self.target, &[format!("pod/{pod}")]);
         let found = self.tools.read_unrecorded(&query).require().map_err(|it| failed(it.into()))?;
         let object = found.first().and_then(|it| BrokerPod::read(it, &self.target.container).ok());
-        let Some(pod) = object.filter(BrokerPod::is_running) else { return Ok(Logs::default()) };
+        let Some(pod) = object.filter(BrokerPod::is_running) else { return Ok(None) };
 
         let call = |lines| file.print(self.target, &pod.name, lines);
         let reply = self.tools.run(&call(Some(self.lines))).map_err(failed)?;
@@ -176,7 +180,7 @@ impl<'a> LogReader<'a> {
         // The broker may be in the middle of a line, and half a secret wouldn't be recognized.
         let mut text = self.complete(reply.stdout.to_string(), &call(None));
         text.truncate(text.rfind('\n').map_or(0, |end| end + 1));
-        Ok(file::by_container(&text, &pod))
+        Ok(Some(file::by_container(&text, &pod)))
     }
 
     /// Repairs a tail that was cut off at the line limit. `whole` prints the log that it's from.

@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 use crate::fixtures::clients::{
     APPLICATION_PODS, MAILER_POD, TRAFFIC_SAMPLE, with_misbehaving_clients, with_traffic_sample,
 };
+use crate::fixtures::cluster::edit_object;
 use crate::fixtures::commands::DOCTOR;
+use crate::harness::objects::PASSWORD;
 use crate::harness::world::{PROFILE, World};
 
 const MAILER_ADDRESS: &str = "10.200.2.8";
@@ -59,6 +61,24 @@ fn names_each_application_and_calls_the_brokers_healthy() {
     run.assert_unchanged();
     assert_snapshot!(run.stdout);
     world.run(&["doctor", "prodmq", "--fail-on", "warning"]).assert_exit(4);
+}
+
+#[test]
+fn masks_a_password_that_was_sent_as_the_username() {
+    let world = with_misbehaving_clients();
+    edit_object(&world, "pod.prodmq-0", |pod| {
+        let secret = json!({"secretRef": {"name": "prodmq-mqctl-credentials"}});
+        pod["spec"]["containers"][0]["envFrom"] = json!([secret]);
+    });
+    let stamp = "[pod/prodmq-0/rabbitmq] 2100-01-01 00:00:00.1+00:00 [error] <0.9.0>";
+    let log = format!(
+        "{stamp} Error on AMQP connection <0.9.0> (10.0.0.7:4000 -> 10.0.0.1:5672, state: starting):\n\
+         {stamp} PLAIN login refused: user '{PASSWORD}' - invalid credentials\n"
+    );
+    world.write("cluster/log.prodmq-0", &log);
+
+    let run = world.run(&["clients", "list", "-o", "json"]).assert_exit(0);
+    assert!(run.stdout.contains("10.0.0.7") && !run.stdout.contains(PASSWORD), "{run}");
 }
 
 #[test]
