@@ -272,7 +272,7 @@ fn checks_the_password_if_one_backend_is_internal() {
     let world = World::with_secrets();
     with_backends(&world, "chart", &["rabbit_auth_backend_internal", "rabbit_auth_backend_ldap"]);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
-    assert!(run.stderr.contains("rejected the login"), "{run}");
+    assert!(run.stderr.contains("rejected the password"), "{run}");
 }
 
 #[test]
