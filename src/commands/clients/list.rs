@@ -65,8 +65,7 @@ pub(super) fn run(args: &ClientsListArgs, context: &Context) -> Result<ExitCode>
     args.sampling.show(context, args.name.as_deref(), &|release| {
         let mut applications = Applications::fetch(context, release, &query)?;
         if applications.traffic.count(Counter::RefusedLogins).total > 0 {
-            let refused = fetch_refused_logins(context, &release.target, &applications.brokers)?;
-            applications.traffic.add_logged_refusals(refused);
+            add_refused_logins(context, &release.target, &mut applications)?;
 
             let scan = PodScan::begin(&context.tools, &release.target);
             applications.addresses =
@@ -82,24 +81,25 @@ pub(super) fn run(args: &ClientsListArgs, context: &Context) -> Result<ExitCode>
     })
 }
 
-fn fetch_refused_logins(
+fn add_refused_logins(
     context: &Context,
     target: &Target,
-    pods: &[String],
-) -> Result<Vec<ClientId>> {
-    // A client may have sent its password as the username.
-    let subjects: Vec<String> = pods.iter().map(|pod| format!("pod/{pod}")).collect();
-    let found: Vec<Pod> = context.tools.read(&kubectl::get(target, &subjects)).parse()?;
-    let redactor = Redactor::fetch(&context.tools, target, found.iter().map(|pod| &pod.spec), []);
+    Applications { brokers, traffic, .. }: &mut Applications,
+) -> Result<()> {
+    let subjects: Vec<String> = brokers.iter().map(|pod| format!("pod/{pod}")).collect();
+    let pods: Vec<Pod> = context.tools.read(&kubectl::get(target, &subjects)).parse()?;
+    let redactor = Redactor::fetch(&context.tools, target, pods.iter().map(|pod| &pod.spec), []);
 
-    let logs = LogReader::new(&context.tools, target).read_each(pods);
+    let logs = LogReader::new(&context.tools, target).read_each(brokers);
     if let Some(failed) = logs.iter().find_map(|log| log.failed.as_ref()) {
         output::print_warning(format!("refused logins may be missing: {}", failed.reason));
     }
 
     let now = Timestamp(context.now().as_second());
-    let masked: Vec<String> = logs.iter().map(|log| redactor.redact(&log.logs.current)).collect();
-    Ok(masked.iter().flat_map(|log| client_log::refused_logins(log, now)).collect())
+    let refused = logs.iter().flat_map(|log| client_log::refused_logins(&log.logs.current, now));
+    traffic.add_logged_refusals(refused.collect());
+    traffic.redact(|user| redactor.redact(user));
+    Ok(())
 }
 
 /// `None` if the rates are unknown.

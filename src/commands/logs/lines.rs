@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Level;
+use crate::rabbitmq::log::trusted::OwnLines;
 use crate::rabbitmq::{self, BootPhase};
 use crate::system::character_codes;
 use crate::system::secret::SecretStore;
@@ -125,6 +126,7 @@ pub struct LogFilter {
 /// Per-pod state that carries over from one line to the next.
 #[derive(Default)]
 pub struct PodLog {
+    own_lines: OwnLines,
     phase: Option<BootPhase>,
     /// The most recent severity. Only the first line of a multi-line message states it.
     severity: LogLevel,
@@ -160,9 +162,16 @@ impl PodLog {
     fn show(&mut self, pod: &str, line: &Line, filter: &LogFilter) -> Vec<String> {
         self.severity = severity_of(&line.text).unwrap_or(self.severity);
 
+        let is_own = self.own_lines.includes(&line.text);
+        let phase = rabbitmq::phase_at(&line.text, pod).filter(|_| is_own);
+        if phase == Some(BootPhase::BootFailed) {
+            // The console prints it without a level.
+            self.severity = LogLevel::Error;
+        }
+
         let mut output = Vec::new();
         if filter.level.is_none()
-            && let Some(phase) = rabbitmq::phase_at(&line.text, pod)
+            && let Some(phase) = phase
             && self.phase.as_ref() != Some(&phase)
         {
             output.push(filter.format_phase(pod, &phase));
@@ -247,6 +256,21 @@ mod tests {
             seen.extend(log[begin..].iter().filter(|l| cursor.is_new(l)).map(|l| l.text.as_str()));
             assert_eq!(seen, ["a", "b", "c", "d"], "interrupted at {cut}, resumed at {begin}");
         }
+    }
+
+    #[test]
+    fn a_username_cannot_mark_a_boot_phase() {
+        let lines = [
+            "t1 [info] <0.1.0> Server startup complete; 3 plugins started.",
+            "t2 [error] <0.9.0> PLAIN login refused: user 'Recovering ",
+            "t2 [error] <0.9.0> BOOT FAILED",
+            "t3 [error] <0.1.0>",
+            "t3 [error] <0.1.0> BOOT FAILED",
+        ];
+        let filter = LogFilter { level: None, json: false, secrets: Vec::new() };
+        let mut log = PodLog::default();
+        let has_marker = lines.map(|text| log.next("q-0", &line("1", text), &filter).len() == 2);
+        assert_eq!(has_marker, [true, false, false, false, true]);
     }
 
     #[test]

@@ -254,7 +254,10 @@ fn entries(log: &str) -> Vec<Entry> {
     let mut entries: Vec<Entry> = Vec::new();
     let mut follows_boot_failed = false;
     for line in lines {
-        follows_boot_failed |= line.text.trim() == "BOOT FAILED";
+        // A client's name can contain line breaks, followed by anything.
+        let is_in_name = |entry: &Entry| line.time == entry.time && CLIENT.is_match(&entry.text);
+        follows_boot_failed |=
+            line.text.trim() == "BOOT FAILED" && !entries.last().is_some_and(is_in_name);
         if is_decoration(line.text.trim()) {
             continue;
         }
@@ -374,6 +377,16 @@ Kernel pid terminated (application_controller) ({application_start_failure,unhea
             "Error during startup: {error,unheard_of}",
         ];
         assert_eq!(texts(log), expected);
+    }
+
+    #[test]
+    fn a_username_cannot_pose_as_a_failed_boot() {
+        let log = "\
+2026-01-01 16:08:26.205 [error] <0.9.0> PLAIN login refused: user 'a
+2026-01-01 16:08:26.205 [error] <0.9.0> BOOT FAILED
+2026-01-01 16:08:26.205 [error] <0.9.0> no space left on device' - invalid credentials";
+        let quotes = digest(log);
+        assert!(matches!(quotes[..], [Quote { weight: Weight::Warning, .. }]), "{quotes:?}");
     }
 
     #[test]

@@ -143,6 +143,27 @@ pub fn trusted(log: &str) -> String {
     kept.join("\n")
 }
 
+/// Recognizes the broker's own words in a log that arrives one line at a time.
+#[derive(Default)]
+pub(crate) struct OwnLines {
+    /// The stamp of the latest event, and whether that event is free of client text.
+    event: (String, bool),
+}
+
+impl OwnLines {
+    pub(crate) fn includes(&mut self, line: &str) -> bool {
+        let text = as_text_format(&strip_colors(line));
+        let Some(line) = text.lines().map(Line::parse).find(|it| !it.message.is_empty()) else {
+            return false;
+        };
+
+        if line.has_stamp() && !self.event.0.ends_with(line.stamp) {
+            self.event = (line.stamp.to_owned(), OWN_EVENT.is_match(line.message));
+        }
+        !line.has_stamp() || self.event.1
+    }
+}
+
 /// A warning or error from a running broker.
 pub(crate) struct LoggedProblem {
     pub(crate) stamp: String,

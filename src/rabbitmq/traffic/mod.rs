@@ -148,6 +148,16 @@ impl Traffic {
         }
     }
 
+    /// Masks the usernames, because a refused client may have sent its password as one.
+    pub fn redact(&mut self, mut redact: impl FnMut(&str) -> String) {
+        for (mut id, client) in std::mem::take(&mut self.clients) {
+            if client.refused_logins > 0 && client.connections == 0 {
+                id.user = redact(&id.user);
+            }
+            self.clients.insert(id, client);
+        }
+    }
+
     fn client(&mut self, id: &ClientId) -> &mut Client {
         self.clients.entry(id.clone()).or_default()
     }

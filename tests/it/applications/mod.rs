@@ -65,7 +65,12 @@ fn names_each_application_and_calls_the_brokers_healthy() {
 
 #[test]
 fn masks_a_password_that_was_sent_as_the_username() {
-    let world = with_misbehaving_clients();
+    // The broker reports one attempt during the sample, and has logged an earlier one.
+    let sample = TRAFFIC_SAMPLE.replace(
+        r#"{"user":"none","address":""},"refused":0"#,
+        &format!(r#"{{"user":"{PASSWORD}","address":"10.0.0.8"}},"refused":9"#),
+    );
+    let world = with_traffic_sample(World::installed(), &sample);
     edit_object(&world, "pod.prodmq-0", |pod| {
         let secret = json!({"secretRef": {"name": "prodmq-mqctl-credentials"}});
         pod["spec"]["containers"][0]["envFrom"] = json!([secret]);
@@ -77,8 +82,11 @@ fn masks_a_password_that_was_sent_as_the_username() {
     );
     world.write("cluster/log.prodmq-0", &log);
 
-    let run = world.run(&["clients", "list", "-o", "json"]).assert_exit(0);
-    assert!(run.stdout.contains("10.0.0.7") && !run.stdout.contains(PASSWORD), "{run}");
+    for command in [&["clients", "list", "-o", "json"][..], &["doctor", "prodmq", "-o", "json"]] {
+        let run = world.run(command);
+        assert!(run.stdout.contains("10.0.0.7") && run.stdout.contains("10.0.0.8"), "{run}");
+        assert!(!run.stdout.contains(PASSWORD), "{run}");
+    }
 }
 
 #[test]

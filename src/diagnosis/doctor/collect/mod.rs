@@ -99,6 +99,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let answers = SnapshotInput { state, objects, outputs, now };
     let mut snapshot = Snapshot::new(answers, release, secrets);
     snapshot.records = records;
+    snapshot.applications.traffic.redact(|user| redactor.redact(user));
 
     let mut seen = Wanted::clients(&snapshot.applications.traffic);
     for broker in &snapshot.brokers {
