@@ -56,6 +56,8 @@ pub fn main() -> std::process::ExitCode {
 }
 
 fn run(cli: &app::Cli) -> ExitCode {
+    live::credentials::withhold_variables();
+
     let result = Context::new(&cli.globals, app::operation_of(&cli.command)).and_then(|context| {
         plan_again_if_outdated(|| app::run(&cli.command, &context))
             .map_err(|error| live::discovery::advise(&context, context.advise(error)))

@@ -1,7 +1,7 @@
 //! External charts: their metadata, and the values that mqctl sets or rejects.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
@@ -15,6 +15,7 @@ use super::version::Version;
 use crate::helm::ChartSource;
 use crate::system::input_file::{self, Kind};
 use crate::system::yaml;
+use crate::text::printable::one_line;
 
 /// An external chart referenced by a profile, with its metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,8 +124,16 @@ impl ChartMetadata {
 /// Reads the metadata of a chart directory.
 ///
 /// # Errors
-/// Returns the reason if the directory doesn't contain a readable chart.
+/// Returns the reason if the directory doesn't contain a readable chart, or has a link that leaves it.
 pub fn describe(path: &Path) -> Result<ChartMetadata, String> {
+    // Helm follows links, so a template could print any file, or the process's environment.
+    if input_file::read_start(&path.join("Chart.yaml"), 1).is_ok()
+        && let Some(link) = link_to_outside(path, path)
+    {
+        let link = one_line(&link.to_string_lossy());
+        return Err(format!("`{link}` is a link that leaves the chart; replace it with a copy"));
+    }
+
     let chart_yaml = read_yaml(&path.join("Chart.yaml")).map_err(|error| {
         format!("no chart found: {}", input_file::named(&path.join("Chart.yaml"), &error))
     })?;
@@ -138,6 +147,21 @@ pub fn describe(path: &Path) -> Result<ChartMetadata, String> {
         metadata.exported_digest = Some(dir_digest(path).map_err(|error| error.to_string())?);
     }
     Ok(metadata)
+}
+
+/// Searches `dir` for a link whose target isn't inside `chart`.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: looks at the chart's files")]
+fn link_to_outside(chart: &Path, dir: &Path) -> Option<PathBuf> {
+    fs_err::read_dir(dir).ok()?.flatten().find_map(|entry| {
+        let (path, kind) = (entry.path(), entry.file_type().ok()?);
+        if !kind.is_symlink() {
+            return if kind.is_dir() { link_to_outside(chart, &path) } else { None };
+        }
+
+        // A target that's missing now may exist for Helm, like one of its file descriptors.
+        let ends = path.canonicalize().ok().zip(chart.canonicalize().ok());
+        ends.is_none_or(|(target, chart)| !target.starts_with(chart)).then_some(path)
+    })
 }
 
 fn read_yaml(file: &Path) -> io::Result<Value> {

@@ -14,7 +14,12 @@ use crate::system::secrets_file;
 pub enum LocalChange {
     /// Generates any missing secrets and writes them to the secrets file before another step needs
     /// them.
-    WriteSecretsFile { file: PathBuf, generate: Vec<SecretKind>, write: Vec<SecretKind> },
+    WriteSecretsFile {
+        file: PathBuf,
+        generate: Vec<SecretKind>,
+        write: Vec<SecretKind>,
+        is_only_copy: bool,
+    },
     /// Generates a secret, such as the new password for a rotation.
     Generate(SecretKind),
     /// Falls back to a rotation's new secret if the current one is unknown.
@@ -40,7 +45,8 @@ impl LocalChange {
     /// The file that must be writable for the plan to continue.
     pub(super) fn required_file(&self) -> Option<&Path> {
         match self {
-            Self::ReplaceSecrets { file, .. }
+            Self::WriteSecretsFile { file, is_only_copy: true, .. }
+            | Self::ReplaceSecrets { file, .. }
             | Self::WriteSecretValues(file)
             | Self::BackUpSecretsFile { copy: file, .. }
             | Self::WriteFile { path: file, .. } => Some(file),
@@ -55,7 +61,7 @@ impl LocalChange {
 
     pub(super) fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         match self {
-            Self::WriteSecretsFile { file, generate, write } => {
+            Self::WriteSecretsFile { file, generate, write, is_only_copy } => {
                 for &kind in generate {
                     run.secrets.insert(kind, Secret::generate()?);
                 }
@@ -63,6 +69,9 @@ impl LocalChange {
                 // The profile may be in a read-only checkout. The Secret in the cluster contains
                 // all credentials.
                 if let Err(error) = secrets_file::write_secrets(file, run.secrets, write) {
+                    if *is_only_copy {
+                        return Err(error);
+                    }
                     run.done_message = Some(format!(
                         "The credentials are stored only in the cluster's Secret: {error:#}"
                     ));

@@ -20,6 +20,7 @@ use zeroize::{Zeroize as _, Zeroizing};
 use super::HelmRelease;
 use super::manifest_diff::RESOURCE_POLICY;
 use crate::kube::objects::{self, SecretObject};
+use crate::kube::target::Target;
 use crate::system::process::StdinPart;
 use crate::system::yaml;
 
@@ -165,6 +166,40 @@ impl ReleaseRecord {
     pub(crate) fn reveal(&self) -> &Value {
         &self.release
     }
+}
+
+/// The Secret for a first revision with these objects, as if Helm had installed them.
+pub(crate) fn first_revision(
+    target: &Target,
+    (chart, version): (&str, &str),
+    objects: &[Value],
+    now: Timestamp,
+) -> StdinPart {
+    let manifest: Vec<String> = objects.iter().map(|object| format!("---\n{object}\n")).collect();
+    let release = json!({
+        "name": target.release,
+        "namespace": target.namespace,
+        "version": 1,
+        "chart": {"metadata": {"apiVersion": "v2", "name": chart, "version": version}},
+        "manifest": manifest.concat(),
+        "info": {
+            "status": "deployed",
+            "description": "Adopted by mqctl",
+            "first_deployed": now.to_string(),
+            "last_deployed": now.to_string(),
+        },
+    });
+
+    let labels =
+        json!({"owner": "helm", "name": target.release, "status": "deployed", "version": "1"});
+    let secret = json!({
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "type": "helm.sh/release.v1",
+        "metadata": {"name": super::record_name(target, "1").name, "labels": labels},
+        "data": {"release": pack(&release)},
+    });
+    StdinPart::hidden("Helm release record", secret.to_string())
 }
 
 /// Prints only the name, because the record contains secrets.

@@ -134,6 +134,29 @@ impl SyncObject {
         ])
     }
 
+    /// The command that deletes it, but not the objects that it deployed. Argo CD only deletes
+    /// those through a finalizer, and Flux doesn't while it's suspended.
+    pub(crate) fn orphan(&self) -> Command {
+        let kubectl = Command::new(["kubectl", "--namespace", &self.namespace]);
+        let patch = match self.kind {
+            SyncKind::Application => json!({"metadata": {"finalizers": null}}),
+            SyncKind::Kustomization | SyncKind::HelmRelease => json!({"spec": {"suspend": true}}),
+        };
+
+        let disarm = ["patch", &self.subject(), "--type", "merge", "--patch", &patch.to_string()];
+        kubectl.clone().args(disarm).and(&kubectl.args(["delete", &self.subject()]))
+    }
+
+    /// The equivalent of [`Self::orphan`] for an object that another one would bring back.
+    pub(crate) fn how_to_remove_from_git(&self) -> &'static str {
+        match self.kind {
+            SyncKind::Application => "remove its finalizers there and sync before you remove it",
+            SyncKind::Kustomization | SyncKind::HelmRelease => {
+                "suspend it there and sync before you remove it"
+            }
+        }
+    }
+
     fn patch(&self, is_suspended: bool, release: Option<&Target>) -> String {
         let mut patch = if self.kind == SyncKind::Application {
             json!({"metadata": {"annotations": {SKIP_RECONCILE: is_suspended.then_some("true")}}})
@@ -186,6 +209,17 @@ fn tracked_application(metadata: &Metadata, is_applier: bool) -> (Option<&str>, 
 /// Whether Argo CD or Flux recognizes its objects by this label or annotation.
 pub(crate) fn is_tracking_key(key: &str) -> bool {
     [INSTANCE, ARGO_INSTANCE, TRACKING_ID].contains(&key) || key.contains(".toolkit.fluxcd.io/")
+}
+
+/// The merge patch for an object's metadata that removes both tools' own labels and annotations.
+pub(crate) fn without_marks() -> Value {
+    let mut metadata = json!({"annotations": {TRACKING_ID: null}, "labels": {ARGO_INSTANCE: null}});
+    for group in ["helm", "kustomize"] {
+        for key in ["name", "namespace"] {
+            metadata["labels"][format!("{group}.toolkit.fluxcd.io/{key}")] = Value::Null;
+        }
+    }
+    metadata
 }
 
 fn owner(target: &Target) -> String {

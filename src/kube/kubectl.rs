@@ -12,6 +12,8 @@ use super::op::Op;
 use super::owner::MANAGED_BY;
 use super::read::Query;
 use super::target::{INSTANCE, Target};
+use crate::kube::connection::subject_of;
+use crate::kube::op::Effect;
 use crate::system::process::{CommandOutput, CommandSpec, Program, Retry, StdinPart};
 
 pub use super::errors::{container_error, from_error_line, from_output, kind_of, last_error_line};
@@ -119,7 +121,7 @@ pub fn items(reply: &CommandOutput) -> Vec<Value> {
 }
 
 /// Returns the items if the document is a List, otherwise the object itself.
-pub(super) fn objects_in(document: Value) -> Vec<Value> {
+pub(crate) fn objects_in(document: Value) -> Vec<Value> {
     let Value::Object(mut fields) = document else { return Vec::new() };
     match fields.remove("items") {
         Some(Value::Array(items)) => items,
@@ -208,11 +210,18 @@ pub(crate) fn dry_run_create(target: &Target, object: Vec<StdinPart>) -> Command
         .with_stdin(object)
 }
 
-/// Prints the name of each object that the API server would accept as a replacement, without
-/// changing anything.
-pub fn dry_run_replace(target: &Target, objects: &str) -> CommandSpec {
-    call(target, &["replace", "--dry-run=server", "--filename", "-", "--output", "name"])
+/// Prints each object that the API server would accept as a replacement, without changing anything.
+pub fn dry_run_replace(target: &Target, objects: &str, format: &str) -> CommandSpec {
+    call(target, &["replace", "--dry-run=server", "--filename", "-", "--output", format])
         .with_stdin(vec![StdinPart::Text(objects.to_owned())])
+}
+
+/// Applies a merge patch to an object's metadata in Helm's name, which restarts nothing.
+pub(crate) fn hand_to_helm(target: &Target, object: &Value, metadata: &Value) -> Op {
+    let (subject, patch) = (subject_of(object), json!({"metadata": metadata}).to_string());
+    let args = ["patch", &subject, "--field-manager", "helm", "--type", "merge", "--patch", &patch];
+    let kinds = Vec::from_iter(Kind::of(object));
+    Op::on_objects(call(target, &args), &["patch"], &kinds).with_effect(Effect::Isolated)
 }
 
 // Changing fields

@@ -4,10 +4,10 @@
 //! Source: helm, pkg/action/validate.go (`checkOwnership`).
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::preview::{refused, with_helm_metadata};
-use crate::helm::manifest_diff::object_name;
+use crate::helm::manifest_diff::{item_name, object_name};
 use crate::helm::{self, hooks};
 use crate::kube::connection::subject_of;
 use crate::kube::kubectl;
@@ -47,6 +47,9 @@ pub(crate) struct Conflicts {
     /// A JSON List of the same objects as the chart defines them, with Helm's ownership metadata
     /// for this release.
     pub(crate) desired: String,
+    /// Manifests for the objects as they are now, if the brokers are among them. They can contain
+    /// secrets.
+    pub(crate) current: Vec<Value>,
     /// Why the API server won't replace the existing objects with the chart's.
     pub(crate) rejection: Option<String>,
 }
@@ -70,7 +73,8 @@ pub(crate) fn add_helm_metadata(object: &mut Value, target: &Target) {
     object["metadata"]["annotations"][NAMESPACE] = json!(target.namespace);
 }
 
-/// Finds existing objects that would conflict with the chart's.
+/// Finds existing objects that would conflict with the chart's. `has_brokers` says that brokers exist
+/// without a Helm release, in which case all existing objects count.
 ///
 /// # Errors
 /// Helm or kubectl cannot be started.
@@ -78,6 +82,7 @@ pub(crate) fn fetch_conflicts(
     tools: &Tools,
     target: &Target,
     desired: &[Value],
+    has_brokers: bool,
 ) -> Result<Conflicts> {
     let names: Vec<String> =
         desired.iter().filter_map(|object| name_to_check(object, target)).collect();
@@ -90,7 +95,7 @@ pub(crate) fn fetch_conflicts(
         .read(&kubectl::get(target, &names))
         .permitted()?
         .into_iter()
-        .filter(|object| !belongs_to_release(object, target))
+        .filter(|object| has_brokers || !belongs_to_release(object, target))
         .collect();
     if live.is_empty() {
         return Ok(Conflicts::default());
@@ -106,10 +111,79 @@ pub(crate) fn fetch_conflicts(
 
     let exists =
         |object: &&Value| all.iter().any(|conflict| conflict.object == object_name(object));
-    let desired = with_helm_metadata(target, desired.iter().filter(exists).cloned().collect());
-    let dry_run = kubectl::dry_run_apply(target, vec![StdinPart::Text(desired.clone())], true);
-    let rejection = refused(&tools.run(&dry_run)?);
-    Ok(Conflicts { all, desired, rejection })
+    let rendered: Vec<Value> = desired.iter().filter(exists).cloned().collect();
+    let desired = with_helm_metadata(target, rendered.clone());
+    if !has_brokers {
+        let dry_run = kubectl::dry_run_apply(target, vec![StdinPart::Text(desired.clone())], true);
+        let rejection = refused(&tools.run(&dry_run)?);
+        return Ok(Conflicts { all, desired, rejection, current: Vec::new() });
+    }
+
+    let reply = tools.run(&kubectl::dry_run_replace(target, &desired, "json"))?;
+    let rejection = refused(&reply);
+    if rejection.is_none() && !reply.success() {
+        return Err(kubectl::from_output("kubectl replace --dry-run", &reply).into());
+    }
+
+    let printed = serde_json::Deserializer::from_str(&reply.stdout).into_iter().flatten();
+    let replaced: Vec<Value> = printed.flat_map(kubectl::objects_in).collect();
+    let current = rendered.iter().map(|object| {
+        let find =
+            |all: &[Value]| all.iter().find(|it| object_name(it) == object_name(object)).cloned();
+        as_manifest(find(&live), object.clone(), find(&replaced))
+    });
+    Ok(Conflicts { all, desired, rejection, current: current.collect() })
+}
+
+/// Describes a live object as a chart would, without the defaults that the API server fills in.
+/// `replaced` is what the API server would make of the `rendered` object, so it shows which those are.
+fn as_manifest(live: Option<Value>, mut rendered: Value, replaced: Option<Value>) -> Value {
+    // This may contain placeholders, which a rollback must never apply.
+    if let Some(fields) = rendered.as_object_mut() {
+        fields.remove("stringData");
+    }
+
+    let mut manifest =
+        restate(live.as_ref(), Some(&rendered), replaced.as_ref()).unwrap_or_default();
+    if let Some(fields) = manifest.as_object_mut() {
+        // Helm would remove other programs' finalizers and annotations if they were part of it.
+        fields.insert("metadata".to_owned(), rendered["metadata"].clone());
+        fields.remove("status");
+    }
+    manifest
+}
+
+/// Uses the chart's wording for whatever wouldn't change, and the live value for the rest.
+fn restate(
+    live: Option<&Value>,
+    rendered: Option<&Value>,
+    replaced: Option<&Value>,
+) -> Option<Value> {
+    if live == replaced {
+        return rendered.cloned();
+    }
+    let [rendered, replaced] = [rendered, replaced].map(|it| it.unwrap_or(&Value::Null));
+
+    Some(match live? {
+        Value::Object(fields) => {
+            let keys = fields.keys().chain(rendered.as_object().into_iter().flat_map(Map::keys));
+            let field = |key: &String| {
+                Some((key.clone(), restate(fields.get(key), rendered.get(key), replaced.get(key))?))
+            };
+            keys.filter_map(field).collect()
+        }
+        Value::Array(items) => {
+            let item = |(index, item): (usize, &Value)| {
+                let [rendered, replaced] = [rendered, replaced].map(|list| match item_name(item) {
+                    Some(name) => list.as_array()?.iter().find(|it| item_name(it) == Some(name)),
+                    None => list.get(index),
+                });
+                restate(Some(item), rendered, replaced)
+            };
+            items.iter().enumerate().filter_map(item).collect()
+        }
+        other => other.clone(),
+    })
 }
 
 /// The name for `kubectl get`, or `None` if the object can't conflict. Helm recreates hook objects

@@ -13,7 +13,7 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::target::Target;
 use crate::system::conf;
 use crate::system::dns_names::{ReleaseName, is_dns_name, is_label_key, is_label_value};
-use crate::text::{Command, printable};
+use crate::text::{Command, mqctl, printable};
 
 /// What the live objects reveal about a release.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +25,10 @@ pub struct Discovered {
     /// `NAME-VERSION`, if the workload is labeled with it.
     pub chart: Option<String>,
     pub has_helm_release: bool,
+    /// Whether the workload belongs to a Helm release with another name.
+    pub is_in_larger_release: bool,
+    /// The release name that the workload's selector was rendered with.
+    pub rendered_as: Option<String>,
     pub has_operator: bool,
     /// Whether mqctl manages the credentials, which implies that a profile exists somewhere.
     pub is_managed: bool,
@@ -39,6 +43,7 @@ pub struct Discovered {
     /// An older Deployment pod that holds the data and keeps running until the newest is ready.
     pub outgoing_pod: Option<String>,
     pub is_scaled_to_zero: bool,
+    pub has_claim_template: bool,
     /// A lone broker's volume claim, if it doesn't come from a claim template.
     pub single_claim: Option<String>,
     pub node_name: NodeName,
@@ -192,6 +197,12 @@ impl Discovered {
 }
 
 impl Profile {
+    /// The command that moves the messages to a second release.
+    pub(crate) fn side_by_side(&self) -> Command {
+        let new = format!("{}-next", self.release);
+        mqctl!["migrate", self.name, "--chart", "builtin", "--as", new]
+    }
+
     /// The discovered release, unless mqctl installed it or took it over.
     pub(crate) fn unmanaged(&self) -> Option<&Discovered> {
         self.discovered.as_deref().filter(|discovered| !discovered.is_managed)

@@ -73,6 +73,18 @@ fn in_configuration(text: &str) -> Vec<PortSetting> {
         let value = value.split('#').next().unwrap_or_default().trim().to_owned();
         let Some(port) = replaced_port(&setting) else { continue };
 
+        // A chart may not render the lines inside a template's `if`.
+        let before: String = text.split_inclusive('\n').take(line).collect();
+        let actions = |word: &str| {
+            before
+                .split("{{")
+                .filter(|it| it.trim_start_matches(['-', ' ']).starts_with(word))
+                .count()
+        };
+        if actions("if ") > actions("end") {
+            continue;
+        }
+
         // If a setting is repeated, the last one wins.
         settings.retain(|earlier| earlier.setting != setting);
         settings.push(PortSetting { line, setting, value, port });

@@ -13,22 +13,65 @@ use crate::text::{Command, Text, mqctl, text};
 /// The `.gitignore` rule that excludes all secrets files.
 const RULE: &str = "*.secrets.yaml";
 
-/// Returns a command that lists the file if Git tracks it. `core.fsmonitor` is disabled because a
-/// repository unpacked from an archive could use it to make Git run an arbitrary program.
-pub(crate) fn tracked(file: &Path) -> CommandSpec {
+/// What `git add .` would do with a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FileStatus {
+    /// It's ignored, or it doesn't exist.
+    Safe,
+    NotIgnored,
+    Tracked,
+}
+
+/// Returns a command that lists the file unless Git ignores it. `core.fsmonitor` is disabled because
+/// a repository unpacked from an archive could use it to make Git run an arbitrary program.
+pub(crate) fn status(file: &Path) -> CommandSpec {
     let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let dir = dir.to_string_lossy();
     let name = file.file_name().unwrap_or_default().to_string_lossy();
 
-    let args = ["-c", "core.fsmonitor=false", "-C", &dir, "ls-files", "--", &name];
-    CommandSpec::new(Program::Git, args).with_timeout(Duration::from_secs(5))
+    let git = ["-c", "core.fsmonitor=false", "-C", &dir];
+    let list = ["ls-files", "-t", "--cached", "--others", "--exclude-standard", "--", &name];
+    CommandSpec::new(Program::Git, [&git[..], &list].concat()).with_timeout(Duration::from_secs(5))
 }
 
-/// Interprets the output of [`tracked`]. Returns `None` if the command failed, for example because
-/// Git isn't installed or the file isn't in a repository.
-pub(crate) fn is_tracked(answer: Result<CommandOutput>) -> Option<bool> {
-    let reply = answer.ok().filter(CommandOutput::success)?;
-    Some(!reply.stdout.trim().is_empty())
+impl FileStatus {
+    /// Interprets the output of [`status`]. Returns `None` if the command failed, for example
+    /// because Git isn't installed or the file isn't in a repository.
+    pub(crate) fn read(answer: Result<CommandOutput>) -> Option<Self> {
+        Some(match answer.ok().filter(CommandOutput::success)?.stdout.trim() {
+            "" => Self::Safe,
+            line if line.starts_with("? ") => Self::NotIgnored,
+            _ => Self::Tracked,
+        })
+    }
+
+    /// What's wrong if the file has secrets, and how to fix it. The last rule for a file wins.
+    pub(crate) fn problem(self, file: &Path) -> Option<(String, Text)> {
+        let name = file.display();
+        let ignore =
+            Command::new(["echo", RULE]).unquoted(">>").path(&file.with_file_name(".gitignore"));
+
+        match self {
+            Self::Safe => None,
+            Self::NotIgnored => Some((
+                format!("Git doesn't ignore `{name}`, so its secrets could be committed"),
+                ignore.into(),
+            )),
+            Self::Tracked => {
+                let message = format!(
+                    "`{name}` is tracked by Git, so anyone with access to the repository can read \
+                     its secrets"
+                );
+                let untrack = Command::new(["git", "rm", "--cached"]).path(file).and(&ignore);
+                let hint = text![
+                    untrack.comment("then "),
+                    mqctl!["credentials", "rotate"],
+                    ", since the old secrets remain in the Git history",
+                ];
+                Some((message, hint))
+            }
+        }
+    }
 }
 
 /// Returns the file's ancestor directories up to the root of its Git repository, or none if it
@@ -41,27 +84,6 @@ pub(crate) fn ancestor_dirs(file: &Path) -> Vec<PathBuf> {
         Some(root) => dirs[..=root].to_vec(),
         None => Vec::new(),
     }
-}
-
-/// Returns the warning for a secrets file that Git tracks.
-pub(crate) fn tracked_warning(file: &Path) -> String {
-    format!(
-        "`{}` is tracked by Git, so anyone with access to the repository can read its secrets",
-        file.display()
-    )
-}
-
-/// Returns the commands that make Git ignore the file. The secrets stay in the Git history, so they
-/// must be rotated, too.
-pub(crate) fn untrack(file: &Path) -> Text {
-    let untrack = Command::new(["git", "rm", "--cached"])
-        .path(file)
-        .unquoted(format!("&& echo '{RULE}' >> .gitignore"));
-    text![
-        untrack.comment("then "),
-        mqctl!["credentials", "rotate"],
-        ", since the old secrets remain in the Git history",
-    ]
 }
 
 /// Returns the contents of a `.gitignore` file with the secrets rule added, or `None` if the rule

@@ -4,7 +4,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, anyhow};
 use serde_json::Value;
 use wildmatch::WildMatch;
 use zeroize::Zeroizing;
@@ -236,6 +236,25 @@ fn position_prefix(place: Option<yaml::Position>) -> String {
 /// # Errors
 /// `.gitignore` can't be read or written.
 fn ignore_in_git(path: &Path) -> Result<()> {
+    let Some((rules, text)) = missing_rule(path)? else { return Ok(()) };
+    atomic_file::write(&rules, &text, Readers::Umask)?;
+    output::print_status(format!(
+        "Added `*.secrets.yaml` to {} to keep secrets out of Git",
+        rules.display()
+    ));
+    Ok(())
+}
+
+/// Checks in advance that a secrets file at this path could be kept out of Git.
+pub(crate) fn require_ignorable(path: &Path) -> Result<()> {
+    if !sops::is_encrypted(path) {
+        missing_rule(&real_path(path)?)?;
+    }
+    Ok(())
+}
+
+/// The `.gitignore` that needs the rule, and its new contents.
+fn missing_rule(path: &Path) -> Result<Option<(PathBuf, String)>> {
     let dirs = git::ancestor_dirs(path);
 
     // The rule may be in any directory between the repository root and the file.
@@ -244,27 +263,23 @@ fn ignore_in_git(path: &Path) -> Result<()> {
         let rules = dir.join(".gitignore");
         // Git doesn't follow a symlinked `.gitignore`, so its rules have no effect.
         if rules.is_symlink() {
-            ensure!(
-                Some(dir) != dirs.first(),
-                "`{}` is a symlink, so Git would not ignore the secrets",
-                rules.display()
-            );
+            if Some(dir) == dirs.first() {
+                let message = format!(
+                    "`{}` is a symlink, so Git would not ignore the secrets",
+                    rules.display()
+                );
+                let hint = Command::new(["rm"]).path(&rules).comment("mqctl will write a new one");
+                return Err(Failure::new(ErrorKind::InvalidProfile, message).hint(hint).into());
+            }
             continue;
         }
         new_text = git::missing_gitignore_rule(&rules)?;
         if new_text.is_none() {
-            return Ok(());
+            return Ok(None);
         }
     }
 
-    let (Some(dir), Some(text)) = (dirs.first(), new_text) else { return Ok(()) };
-    let rules = dir.join(".gitignore");
-    atomic_file::write(&rules, &text, Readers::Umask)?;
-    output::print_status(format!(
-        "Added `*.secrets.yaml` to {} to keep secrets out of Git",
-        rules.display()
-    ));
-    Ok(())
+    Ok(dirs.first().map(|dir| dir.join(".gitignore")).zip(new_text))
 }
 
 /// Returns a backup path next to the secrets file, with a content hash in its name. Returns `None`

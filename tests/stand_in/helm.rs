@@ -80,6 +80,18 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     })
 }
 
+/// Makes a record that mqctl wrote the release's first revision.
+pub(crate) fn learn_of_record(cluster: &Cluster, secret: &crate::cluster::Object) {
+    let packed = STANDARD.decode(STANDARD.decode(&secret.data["release"]).unwrap()).unwrap();
+    let record: Value = serde_json::from_reader(flate2::read::GzDecoder::new(&packed[..])).unwrap();
+
+    let [name, version] = ["name", "version"].map(|key| &record["chart"]["metadata"][key]);
+    let chart = format!("{}-{}", name.as_str().unwrap(), version.as_str().unwrap());
+    let release = json!({"name": record["name"], "revision": "1", "status": "deployed", "chart": chart, "updated": ""});
+    cluster.write("release", &release.to_string());
+    cluster.write("manifest", record["manifest"].as_str().unwrap());
+}
+
 /// The file for the revision that the call names, such as `manifest.2`, or else the general one.
 fn of_revision(cluster: &Cluster, call: &Call, file: &str) -> String {
     let flag = call.args.windows(2).find(|pair| pair[0] == "--revision");

@@ -26,6 +26,7 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["apply", ..] if call.is_dry_run() => {
             cluster.text("conflicts").map(Reply::failure).unwrap_or_default()
         }
+        ["replace", ..] if call.is_dry_run() && call.has("json") => Reply::success(&call.stdin),
         _ if call.is_dry_run() => Reply::default(),
 
         ["patch", "lease", name, ..] => either(lease::renew(cluster, name, call)),
@@ -34,6 +35,7 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["create", ..] => create(cluster, call),
         ["apply", ..] => apply(cluster, call),
         ["annotate", words @ ..] => annotate(cluster, words),
+        ["patch", object, "--field-manager", "helm", ..] => patch_metadata(cluster, call, object),
         ["patch", object, ..] if object.contains(".io/") => {
             patch_custom_resource(cluster, call, object)
         }
@@ -120,6 +122,9 @@ fn create(cluster: &Cluster, call: &Call) -> Reply {
 
         match object.kind.as_str() {
             "SelfSubjectAccessReview" => object.status = json!({"allowed": true}),
+            "Secret" if object.metadata.labels.get("owner").is_some_and(|it| it == "helm") => {
+                crate::helm::learn_of_record(cluster, &object);
+            }
             "Pod" if object.spec["subdomain"].is_string() => cluster.start_all_brokers(),
             "Pod" => run_helper_pod(cluster, object.clone()),
             "Lease" | "ConfigMap" => {
@@ -276,6 +281,21 @@ fn patch_custom_resource(cluster: &Cluster, call: &Call, object: &str) -> Reply 
         object["spec"]["suspend"] = suspend.clone();
     }
     cluster.write(&file, &object.to_string());
+    Reply::default()
+}
+
+fn patch_metadata(cluster: &Cluster, call: &Call, object: &str) -> Reply {
+    let patch: Value = serde_json::from_str(call.value_of("--patch").unwrap()).unwrap();
+    cluster.change_json(&object.replace('/', "."), |object| {
+        object["metadata"]["managedFields"] = patch["metadata"]["managedFields"].clone();
+        for section in ["labels", "annotations"] {
+            let entries = patch["metadata"][section].as_object().unwrap();
+            for (key, value) in entries {
+                object["metadata"][section][key] = value.clone();
+            }
+            object["metadata"][section].as_object_mut().unwrap().retain(|_, it| !it.is_null());
+        }
+    });
     Reply::default()
 }
 

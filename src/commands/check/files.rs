@@ -87,7 +87,7 @@ struct ProfileCheck {
     /// The definitions file's path and contents, if the profile specifies one.
     definitions: Option<(PathBuf, Result<CheckedDefinitions, Failure>)>,
     /// Whether Git tracks the secrets file. `None` without Git or outside a repository.
-    is_tracked: Option<bool>,
+    in_git: Option<git::FileStatus>,
     rendering: RenderingCheck,
     dead_values: Vec<DeadValue>,
 }
@@ -123,11 +123,9 @@ impl ProfileCheck {
         let real_path = secrets_file::real_path(&secrets_path);
         let secrets_path = real_path.as_ref().cloned().unwrap_or(secrets_path);
         let secrets = real_path.and_then(|path| secrets_file::read_file(&path));
-        let mut is_tracked = git::is_tracked(tools.run(&git::tracked(&secrets_path)));
-        if is_tracked.is_some() && sops::is_encrypted(&secrets_path) {
-            // An encrypted file is safe to commit.
-            is_tracked = None;
-        }
+        // An encrypted file is safe to commit.
+        let in_git = git::FileStatus::read(tools.run(&git::status(&secrets_path)))
+            .filter(|_| !sops::is_encrypted(&secrets_path));
 
         let dead_values = Vec::new();
         Self {
@@ -137,7 +135,7 @@ impl ProfileCheck {
             secrets,
             sources,
             definitions,
-            is_tracked,
+            in_git,
             rendering: RenderingCheck::default(),
             dead_values,
         }
@@ -184,11 +182,8 @@ impl ProfileCheck {
             let hint = error.downcast_ref::<Failure>().and_then(|failure| failure.hints.first());
             problems.push(Problem { message: format!("{error:#}"), hint: hint.cloned() });
         }
-        if self.is_tracked == Some(true) {
-            problems.push(Problem {
-                message: git::tracked_warning(&self.secrets_path),
-                hint: Some(git::untrack(&self.secrets_path)),
-            });
+        if let Some((message, hint)) = self.in_git.and_then(|it| it.problem(&self.secrets_path)) {
+            problems.push(Problem { message, hint: Some(hint) });
         }
 
         problems.extend(self.definitions_problem());
@@ -255,7 +250,7 @@ impl ProfileCheck {
         } else {
             format!("ok: {}", stored.join(" and "))
         };
-        if self.is_tracked == Some(false) {
+        if self.in_git == Some(git::FileStatus::Safe) {
             secrets.push_str(", not tracked by Git");
         }
 
@@ -318,7 +313,7 @@ impl ProfileCheck {
                 path: &self.secrets_path,
                 contents: self.stored_secrets().into_iter().map(SecretKind::key).collect(),
                 message: self.secrets.as_ref().err().map(|error| format!("{error:#}")),
-                tracked: self.is_tracked,
+                tracked: self.in_git.map(|status| status == git::FileStatus::Tracked),
             },
         }
     }

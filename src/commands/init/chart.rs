@@ -4,18 +4,19 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::{InitArgs, draft_with};
+use super::draft_with;
 use crate::chart::families::BUILTIN;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{
-    self, ChartFamily, ChartLocation, ChartMetadata, ChartRef, ChartRequest, EmbeddedChart,
-    LookupError,
+    ChartFamily, ChartLocation, ChartMetadata, ChartRef, ChartRequest, EmbeddedChart, LookupError,
 };
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::{Image, Profile, Release, relative_to_profile};
 use crate::rabbitmq::versions::{OLDEST_TESTED, Series};
+use crate::system::input_file;
+use crate::system::process::Program;
 use crate::ui::prompt::Interactivity;
 
 /// Replaces a default tag that is too old for mqctl. The charts that have one only work with 3.x.
@@ -35,7 +36,7 @@ impl NamedChart {
         // Shell completion omits the `./` before a chart directory. Like Helm, prefer the directory
         // to a repository with the same name.
         let is_path = ["./", "../", "/"].iter().any(|prefix| typed.starts_with(prefix));
-        if !is_path && chart::describe(Path::new(&typed)).is_ok() {
+        if !is_path && input_file::read_start(&Path::new(&typed).join("Chart.yaml"), 1).is_ok() {
             typed.insert_str(0, "./");
         }
 
@@ -69,21 +70,22 @@ impl NewChart {
     /// # Errors
     /// The chart can't be read or belongs to no known family.
     pub(super) fn choose(
-        args: &InitArgs,
+        typed: Option<&str>,
+        version: Option<&str>,
         mut answers: InitAnswers,
         profile: &Path,
         context: &Context,
     ) -> Result<(Self, InitAnswers)> {
-        let version = args.chart_version.as_deref();
         if let Some(version) = version {
             answers = answers.with(InitField::ChartVersion, version);
         }
 
-        let typed = args.chart.as_deref().unwrap_or(BUILTIN);
+        if let Some(typed) = typed {
+            answers = answers.with(InitField::Chart, typed);
+        }
+
+        let typed = typed.unwrap_or(BUILTIN);
         if EmbeddedChart::from_reference(typed).is_some() {
-            if args.chart.is_some() {
-                answers = answers.with(InitField::Chart, typed);
-            }
             let location = NamedChart { reference: typed.to_owned(), from_here: None };
             return Ok((Self { location, metadata: ChartMetadata::default() }, answers));
         }
@@ -113,6 +115,21 @@ impl NewChart {
             return Ok(answers);
         }
         with_image(answers, &self.metadata)
+    }
+
+    /// A release that only locates the chart, so any image will do.
+    pub(super) fn bare_release(
+        &self,
+        answers: &InitAnswers,
+        path: &Path,
+        context: &Context,
+    ) -> Result<Release> {
+        context.tools.require_installed(&Program::Helm)?;
+        let any_image = answers
+            .clone()
+            .with_default(InitField::Repository, Image::REPOSITORY)
+            .with_default(InitField::Tag, Image::TAG);
+        self.location.release(&self.draft(&any_image, path)?.profile, context)
     }
 
     pub(super) fn is_external(&self) -> bool {

@@ -13,17 +13,16 @@ use super::convert::differences::RenderComparison;
 use super::convert::to_profile::{self, Converter, ImportedProfile};
 use super::convert::{Installation, defaults};
 use super::original_command;
+use super::{InitArgs, wrapped_values};
 use crate::chart::{self, ChartRef};
 use crate::context::Context;
 use crate::diagnosis::forecast::lint::images;
 use crate::error::{ErrorKind, Failure};
-use crate::helm::value_flags::ValueFlags;
 use crate::live::credentials;
 use crate::live::state::ClusterState;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
-use crate::profile::{Image, InvalidProfile, Profile};
+use crate::profile::{InvalidProfile, Profile};
 use crate::rabbitmq::versions;
-use crate::system::process::Program;
 use crate::system::secret::extraction::credential_set_by;
 use crate::system::secret::{Secret, SecretKind, SecretStore, placeholder};
 
@@ -43,21 +42,14 @@ type Departures = Vec<(InitField, String)>;
 /// # Errors
 /// Helm or mqctl rejects a value. The error says where it was set.
 pub(super) fn convert(
-    flags: &ValueFlags<'_>,
+    args: &InitArgs,
     chart: &NewChart,
     answers: InitAnswers,
     path: &Path,
     context: &Context,
 ) -> Result<(ProfileDraft, ConvertedCommand)> {
-    context.tools.require_installed(&Program::Helm)?;
-
-    // This draft only locates the chart, so any image will do.
-    let any_image = answers
-        .clone()
-        .with_default(InitField::Repository, Image::REPOSITORY)
-        .with_default(InitField::Tag, Image::TAG);
-    let bare = chart.location.release(&chart.draft(&any_image, path)?.profile, context)?;
-    let given = flags.read(&context.tools, &bare.profile.chart.contents().defaults)?;
+    let bare = chart.bare_release(&answers, path, context)?;
+    let given = wrapped_values::read(args, &bare, context)?;
     let installation = original_command::render(context, &bare, given)?;
     require_readable(&installation, &bare.profile.chart)?;
 
@@ -89,6 +81,7 @@ pub(super) fn convert(
         state: &ClusterState::default(),
         secrets: &with_stand_ins(&secrets)?,
         departures,
+        is_deployed: false,
     };
     let (closest, comparison) = input.choose(&drafts)?;
     require_one_of_each(profile, &secrets)?;

@@ -8,22 +8,27 @@ use strum::VariantArray as _;
 
 use crate::chart::lookup::lookup_offline;
 use crate::context::Context;
+use crate::diagnosis::way_to_profile::Way;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::value_flags::ValueFlags;
+use crate::kube::target::Target;
+use crate::live::Live;
 use crate::live::install_options::{self, InstallOptions};
 use crate::live::observe::StateQuery;
 use crate::live::observe::permissions::{INIT_PERMISSIONS, INSTALL_PERMISSIONS};
 use crate::live::state::ClusterState;
-use crate::live::{Live, credentials};
+use crate::operations::deploy::prepare::warn_unless_ignored;
+use crate::profile;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::existing::{self, ExistingFile};
 use crate::profile::{ChartLookupFn, InvalidProfile, Release};
 use crate::system::dns_names::ReleaseName;
-use crate::system::yaml;
+use crate::system::{secrets_file, yaml};
 use crate::text::mqctl;
 use chart::NewChart;
+use existing_release::Existing;
 use new_release::NewRelease;
 
 mod chart;
@@ -35,6 +40,7 @@ mod next_command;
 mod original_command;
 mod questions;
 mod take_over;
+mod wrapped_values;
 
 /// Create a profile for a new or existing release
 ///
@@ -51,6 +57,7 @@ mod take_over;
 ///
 /// If a release called NAME already exists, mqctl takes it over without restarting any pods. It
 /// imports the release's settings and credentials, and shows what the first upgrade would change.
+/// For brokers that were installed some other way, it finds the shortest way to a profile.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -118,6 +125,8 @@ pub struct InitArgs {
     #[arg(long, value_name = "VERSION", requires = "chart", help_heading = "Helm command")]
     pub chart_version: Option<String>,
     /// Read chart values from this file, or - for stdin (repeatable)
+    ///
+    /// FILE#KEY reads only part of the file, as in release.yaml#spec.values.
     #[arg(short = 'f', long, value_name = "FILE", value_delimiter = ',')]
     #[arg(help_heading = "Helm command")]
     pub values: Vec<PathBuf>,
@@ -141,11 +150,13 @@ pub struct InitArgs {
 impl InitArgs {
     /// Whether any flag is set that a takeover couldn't honor.
     fn describes_new_release(&self) -> bool {
+        self.overrides_settings() || self.has_values()
+    }
+
+    /// The same for an adoption, which takes values.
+    fn overrides_settings(&self) -> bool {
         let texts = [&self.storage_class, &self.size, &self.image_repository, &self.image_tag];
-        self.files_only
-            || self.replicas.is_some()
-            || texts.into_iter().any(Option::is_some)
-            || self.has_values()
+        self.files_only || self.replicas.is_some() || texts.into_iter().any(Option::is_some)
     }
 
     fn value_flags(&self) -> ValueFlags<'_> {
@@ -158,20 +169,33 @@ impl InitArgs {
 }
 
 pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
-    credentials::withhold_variables();
-
     let path = profile_path(args, context)?;
-    let given = answers_from_flags(args, context, &path)?;
+    let exit_code = write_profile(args, &path, context)?;
+
+    // A later rule can undo the one in `.gitignore`.
+    warn_unless_ignored(context, &secrets_file::secrets_file_path(&path, &profile::name_of(&path)));
+    Ok(exit_code)
+}
+
+fn write_profile(args: &InitArgs, path: &Path, context: &Context) -> Result<ExitCode> {
+    let given = answers_from_flags(args, context, path)?;
     if let Some(release) = &args.from_release {
         let given =
             questions::ask_namespace(with_context_namespace(given, args, context), context)?;
-        return take_over::run(args, release, given, &path, context);
+        let target = context.target(&draft_for_target(&given, path)?.profile)?;
+        let target = Target { release: take_over::parse_release_name(release)?, ..target };
+        return match Existing::find(args, &target, context)? {
+            Some(existing) if existing.way != Way::TakeOver => {
+                existing.run(args, given, path, context)
+            }
+            _ => take_over::run(args, &target, given, path, context),
+        };
     }
 
     // Ask for the kube context first, because later questions offer that cluster's namespaces and
     // StorageClasses.
     let given = with_context_namespace(questions::ask_context(given, context)?, args, context);
-    let from_flags = draft_for_target(&given, &path)?;
+    let from_flags = draft_for_target(&given, path)?;
     let target = context.target(&from_flags.profile)?;
     let mut options = install_options::fetch(&context.tools, &target);
 
@@ -179,25 +203,28 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     let may_take_over = options.is_reachable
         && (!args.describes_new_release()
             || existing::compare(&from_flags)? == ExistingFile::Missing);
-    if may_take_over && let Some(found) = existing_release::find(args, &target, context)? {
-        return existing_release::take_over(args, &found, given, &path, context);
+    if options.is_reachable
+        && let Some(existing) = Existing::find(args, &target, context)?
+        && (may_take_over || existing.way != Way::TakeOver)
+    {
+        return existing.run(args, given, path, context);
     }
     context.stop_if_interrupted()?;
 
-    let (chart, mut answers) = NewChart::choose(args, given.clone(), &path, context)?;
+    let (typed, version) = (args.chart.as_deref(), args.chart_version.as_deref());
+    let (chart, mut answers) = NewChart::choose(typed, version, given.clone(), path, context)?;
     let (mut draft, converted) = if args.has_values() {
-        let flags = args.value_flags();
         let (draft, converted) =
-            from_command::convert(&flags, &chart, answers.clone(), &path, context)?;
+            from_command::convert(args, &chart, answers.clone(), path, context)?;
         (draft, Some(converted))
     } else {
         answers = chart.with_image(answers)?;
         if context.can_prompt() {
             // Report invalid flags before asking any more questions.
-            chart.draft(&answers, &path)?;
+            chart.draft(&answers, path)?;
             answers = questions::ask_settings(answers, &chart, &mut options, context)?;
         }
-        (chart.draft(&answers, &path)?, None)
+        (chart.draft(&answers, path)?, None)
     };
     let release = context.release(draft.profile.clone())?;
     let state = fetch_state_if_possible(context, &release, &mut options)?;
@@ -205,7 +232,7 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     // The search above misses deleted releases, and namespaces that the user can't list.
     let has_record = state.secret_annotations.profile.as_ref().is_some_and(|it| !it.is_empty());
     if may_take_over && (state.release.is_present() || has_record) {
-        return existing_release::take_over(args, &release.target, given, &path, context);
+        return existing_release::take_over(args, &release.target, given, path, context);
     }
 
     // An existing release's clients rely on its current default queue type. Omitting the field
@@ -214,7 +241,7 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     if !has_queue_type && converted.is_none() && existing::compare(&draft)? != ExistingFile::Same {
         let queue_type = state.initial_queue_type().and_then(|kind| kind.parse().ok());
         let answers = answers.with_queue_type(queue_type.unwrap_or(DefaultQueueType::Classic));
-        draft = chart.draft(&answers, &path)?;
+        draft = chart.draft(&answers, path)?;
     }
 
     let target = release.target;

@@ -71,7 +71,7 @@ pub(super) fn run(new: NewRelease<'_>, args: &InitArgs, context: &Context) -> Re
         if let Some(ConvertedCommand { installation, comparison, warnings, .. }) = converted {
             plan.changes = comparison.into_changes();
             plan.warnings.extend(warnings.into_iter().map(Text::from));
-            next.check_values(&installation.given, &mut plan);
+            next.check_values(args, &installation.given, &mut plan)?;
         }
         if options.complete {
             next.check_cluster(&mut plan)?;

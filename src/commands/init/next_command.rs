@@ -2,6 +2,7 @@
 
 use anyhow::{Error, Result};
 
+use super::{InitArgs, wrapped_values};
 use crate::context::Context;
 use crate::diagnosis::forecast::dead_values::{self, DeadValue};
 use crate::engine::Plan;
@@ -38,12 +39,23 @@ pub(super) enum ClusterCheck {
 
 impl NextCommand<'_> {
     /// Warns about values that do nothing or that nothing expands.
-    pub(super) fn check_values(&self, given: &GivenValues, plan: &mut Plan) {
+    ///
+    /// # Errors
+    /// A whole file does nothing.
+    pub(super) fn check_values(
+        &self,
+        args: &InitArgs,
+        given: &GivenValues,
+        plan: &mut Plan,
+    ) -> Result<()> {
         let profile = &self.release.profile;
         let mut warnings = unexpanded::in_secret_values(profile, &self.secrets.values);
 
+        let all_dead = dead_values::find(&self.context.tools, profile, self.secrets);
+        wrapped_values::require_effect(args, self.release, given, &all_dead)?;
+
         // Point to the user's own file if there is one, since they haven't seen the profile yet.
-        for dead in dead_values::find(&self.context.tools, profile, self.secrets) {
+        for dead in all_dead {
             let DeadValue { path, message } = &dead;
             match given.describe(&yaml::dotted(path)) {
                 Some(input) => warnings.push(format!("{input} {message}")),
@@ -51,6 +63,7 @@ impl NextCommand<'_> {
             }
         }
         plan.warnings.extend(warnings.into_iter().map(Text::from));
+        Ok(())
     }
 
     /// Adds the risks of a new release.

@@ -103,6 +103,7 @@ pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
         write_profile: switch_draft::put_in_place(&release.profile, text)?,
     };
     let mut plan = planner::plan(context, &input)?;
+    plan.warnings.extend(super::well_known_password(&release.profile, &secrets));
 
     if is_edited {
         let draft = switch_draft::path(&release.profile);

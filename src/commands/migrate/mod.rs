@@ -5,13 +5,15 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::context::operation::OperationKind;
+use crate::diagnosis::finding::Fix;
+use crate::diagnosis::way_to_profile::Way;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::helm::manifest_diff::{is_kept, object_name};
 use crate::kube::objects;
-use crate::live::state::{ClusterState, Unfinished};
+use crate::live::state::{ClusterState, Unfinished, helm_records};
 use crate::live::{Live, discovery};
 use crate::operations::definitions::{backup, export_first};
 use crate::operations::deploy::request::{DeployCommand, Mode, OptIns};
@@ -25,6 +27,8 @@ use crate::operations::migration::{
 };
 use crate::operations::profile_file::create::read_files;
 use crate::profile::{Profile, Release, listeners};
+use crate::rabbitmq::well_known_passwords;
+use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
 use new_release::NewRelease;
@@ -149,6 +153,18 @@ fn is_in_place(args: &MigrateArgs, live: &Live) -> Result<bool, Failure> {
         && in_place::supports(profile))
 }
 
+/// Only a warning, because the old brokers have the same login and applications may depend on it.
+fn well_known_password(profile: &Profile, secrets: &SecretStore) -> Option<Text> {
+    let password = secrets.get(SecretKind::Password)?.reveal();
+    let user = &profile.credentials.username;
+    (password == user || well_known_passwords::DEFAULTS.contains(&password)).then(|| {
+        text![
+            "anyone can guess the administrator's password; to change it afterward, run ",
+            mqctl!["credentials", "rotate", profile.name]
+        ]
+    })
+}
+
 /// The error for old brokers that the shovels wouldn't be able to connect to.
 fn no_plain_listener(old: &str) -> Failure {
     let message = format!(
@@ -169,6 +185,7 @@ fn side_by_side(
 ) -> Result<ExitCode> {
     let profile = &new.release.profile;
     let lease = old.lease();
+    let has_no_profile = old.live.is_some();
     let external = old.external_service();
 
     let user_warnings: Vec<Text> = if let Some(live) = &old.live {
@@ -202,12 +219,8 @@ fn side_by_side(
         missing = desired.missing(&backup::fetch(context, &endpoint.target, &endpoint.pod)?);
     }
 
-    let discovered = old.release.profile.discovered.as_ref();
-    let only_lacks_profile = discovered
-        .is_some_and(|it| it.has_helm_release && it.family().is_some())
-        && !old.state.claims.is_empty()
-        && old.state.migration().is_none()
-        && !profile.uses_operator();
+    let is_fresh = old.state.migration().is_none() && !profile.uses_operator();
+    let way_in_place = if is_fresh { way_in_place(context, &old) } else { None };
 
     let mut plan = planner::migrate(MigrationInput {
         purpose: old.import_purpose(),
@@ -215,7 +228,7 @@ fn side_by_side(
         old: old.endpoint,
         is_deployment: old.release.profile.is_deployment(),
         is_rerouted: is_rerouted(&old.state),
-        only_lacks_profile,
+        way_in_place,
         new: endpoint,
         profile,
         external: external.as_deref(),
@@ -238,6 +251,9 @@ fn side_by_side(
 
     plan.warnings.extend(new.warnings.iter().map(Text::from));
     plan.warnings.extend(user_warnings);
+    if !has_no_profile {
+        plan.warnings.extend(well_known_password(profile, &installation.credentials.secrets));
+    }
     if !old.release.profile.users.is_empty() && profile.users.is_empty() {
         let path = profile.path.display();
         let warning = format!(
@@ -247,6 +263,17 @@ fn side_by_side(
         plan.warnings.push(warning.into());
     }
     context.run_plan(plan.with_secrets(&mut installation.credentials.secrets))
+}
+
+/// The steps to a profile, if that's all that keeps the release from switching charts in place.
+fn way_in_place(context: &Context, old: &SourceRelease<'_>) -> Option<Fix> {
+    let profile = &old.release.profile;
+    let live = profile.discovered.as_deref().filter(|it| it.family().is_some())?;
+
+    let records = helm_records::fetch(&context.tools, old.release).and_then(Result::ok);
+    let way = Way::of(live, &old.state, records.and_then(|it| it.chart).as_ref());
+    let keeps_volumes = live.has_claim_template && !matches!(way, Way::SideBySide(_));
+    keeps_volumes.then(|| way.steps(live, &profile.name, &old.state))
 }
 
 /// Shuts down the old release once its messages have moved. Its volumes are kept.
@@ -259,9 +286,7 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
         None if state.stateful_set.is_some() => {
             let name = &profile.name;
             let message = format!("cannot retire `{name}` because it has not been migrated");
-            let new = format!("{}-next", profile.release);
-            let hint = mqctl!["migrate", name, "--chart", "builtin", "--as", new]
-                .comment("migrate it first");
+            let hint = profile.side_by_side().comment("migrate it first");
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
         }
         Some(mark) if !is_half_stopped(profile, &state) => {

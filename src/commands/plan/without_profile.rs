@@ -11,7 +11,7 @@ use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
 use crate::live::applications::Applications;
 use crate::live::discovery;
-use crate::live::state::helm_records;
+use crate::live::state::{ClusterState, helm_records};
 use crate::operations::deploy::upgrade_path;
 use crate::profile::Release;
 use crate::rabbitmq::versions::{self, Series};
@@ -94,7 +94,7 @@ fn add_image_blocker(
 
     let records = helm_records::fetch(&context.tools, release).and_then(Result::ok);
     let chart = records.and_then(|records| records.chart);
-    let way_out = frozen.way_out(&release.profile, chart.as_ref());
+    let way_out = frozen.way_out(&release.profile, &ClusterState::default(), chart.as_ref());
 
     let mut message = format!("{}, so {to} needs the official image", end_of_line());
     if frozen.may_have_newer_tags() {

@@ -6,8 +6,9 @@
 use super::lint::images::is_withdrawn;
 use crate::chart;
 use crate::diagnosis::finding::Fix;
+use crate::diagnosis::way_to_profile::Way;
+use crate::live::state::ClusterState;
 use crate::live::state::chart_source::ChartSource;
-use crate::profile::discovered::Discovered;
 use crate::profile::helm::image_name::ImageName;
 use crate::profile::{Image, Profile};
 use crate::rabbitmq::versions::{self, OLDEST_TESTED, Series, Version};
@@ -71,24 +72,29 @@ impl FrozenImage {
         self.source == Source::Private
     }
 
-    /// The steps to the built-in chart. `chart` only matters for a release without a profile.
-    pub(crate) fn way_out(self, profile: &Profile, chart: Option<&ChartSource>) -> Fix {
+    /// The steps to the built-in chart. `state` and `chart` only matter for a release without a
+    /// profile.
+    pub(crate) fn way_out(
+        self,
+        profile: &Profile,
+        state: &ClusterState,
+        chart: Option<&ChartSource>,
+    ) -> Fix {
         let migrate = |name: &str| mqctl!["migrate", name, "--chart", "builtin"];
 
         // The built-in chart can't run the oldest versions.
         let path = versions::upgrade_path(self.running, OLDEST_TESTED);
         let steps: Vec<&str> = path.into_iter().filter_map(versions::default_version).collect();
 
-        let (name, mut fix) = match profile.discovered.as_deref() {
+        let way = profile.discovered.as_deref().map(|live| (live, Way::of(live, state, chart)));
+        let (name, mut fix) = match way {
             None => (profile.name.as_str(), Fix::default()),
-            Some(live) if can_take_over(live, chart) => {
-                (live.release.as_str(), Fix::operation(mqctl!["init", live.release]))
-            }
-            Some(_) => {
+            Some((_, Way::SideBySide(_))) => {
                 let tag = steps.last().map(|version| format!("--image-tag={version}-management"));
                 return Fix::operation(migrate(&profile.name).args(tag))
                     .note("this moves the messages to a second release");
             }
+            Some((live, way)) => (way.profile_name(live), way.steps(live, &profile.name, state)),
         };
 
         if let Some((last, intermediate)) = steps.split_last() {
@@ -113,13 +119,6 @@ pub(crate) fn is_past_the_end(version: &str) -> bool {
     // A bare series stands for its newest release.
     let last_series = Version(LAST_VERSION.0, u64::MAX);
     Version::parse(version).is_some_and(|version| version > LAST_VERSION && version != last_series)
-}
-
-/// If the chart couldn't be read, `init` finds out, and offers the other way itself.
-fn can_take_over(live: &Discovered, chart: Option<&ChartSource>) -> bool {
-    let is_plain_release = live.has_helm_release && !live.has_operator && !live.is_deployment();
-    let is_supported = chart.is_none_or(|it| it.prefix.is_empty() && it.family().is_some());
-    live.is_managed || (is_plain_release && is_supported)
 }
 
 #[cfg(test)]

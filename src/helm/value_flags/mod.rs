@@ -16,6 +16,7 @@ use crate::kube::kubectl;
 use crate::kube::tools::Tools;
 use crate::system::input_file::{self, Kind};
 use crate::system::process::{CommandOutput, PrivateDir, StdinPart};
+use crate::system::secret::in_values::at;
 use crate::system::secret::in_values::at_mut;
 use crate::system::yaml;
 use crate::text::printable::one_line;
@@ -27,7 +28,7 @@ const PLACEHOLDER: &str = "mqctl-hidden-value-";
 
 /// The arguments of each flag, in the order they were typed.
 pub(crate) struct ValueFlags<'a> {
-    /// `-` means standard input.
+    /// `-` means standard input, and `FILE#KEY` the part of the file under that dotted key.
     pub(crate) files: &'a [PathBuf],
     pub(crate) set: &'a [String],
     pub(crate) set_string: &'a [String],
@@ -39,7 +40,7 @@ pub(crate) struct GivenValues {
     pub(crate) values: Map<String, Value>,
     /// The assignments that no later one has overwritten.
     pub(crate) assigned: Vec<AssignedValue>,
-    files: Vec<ValuesFile>,
+    pub(crate) files: Vec<ValuesFile>,
 }
 
 pub(crate) struct AssignedValue {
@@ -49,9 +50,12 @@ pub(crate) struct AssignedValue {
     flag: Flag,
 }
 
-struct ValuesFile {
-    name: String,
-    values: Map<String, Value>,
+pub(crate) struct ValuesFile {
+    pub(crate) argument: String,
+    pub(crate) name: String,
+    pub(crate) values: Map<String, Value>,
+    /// The keys that lead to the values in `document`.
+    part: Vec<String>,
     /// `None` if only Helm can parse the file.
     document: Option<yaml::Document>,
 }
@@ -104,11 +108,10 @@ impl GivenValues {
 
     /// Whether the number at this path was typed like this, rather than as `012` or `1e3`.
     pub(crate) fn is_written_as(&self, path: &[String], text: &str) -> bool {
-        let keys: Vec<&str> = path.iter().map(String::as_str).collect();
-        let mut documents = self.files.iter().filter_map(|file| file.document.as_ref());
-
-        self.assigned.iter().any(|assigned| assigned.path == path)
-            || documents.any(|document| document.plain(&keys) == Some(text))
+        let is_in = |file: &ValuesFile| {
+            file.document.as_ref().is_some_and(|it| it.plain(&file.keys(path)) == Some(text))
+        };
+        self.assigned.iter().any(|assigned| assigned.path == path) || self.files.iter().any(is_in)
     }
 
     fn origin(&self, key: &str) -> Option<String> {
@@ -123,12 +126,17 @@ impl GivenValues {
 }
 
 impl ValuesFile {
-    fn locate(&self, key: &str) -> Option<String> {
+    fn keys<'a>(&'a self, path: &'a [String]) -> Vec<&'a str> {
+        self.part.iter().chain(path).map(String::as_str).collect()
+    }
+
+    /// The file and line that set this dotted key.
+    pub(crate) fn locate(&self, key: &str) -> Option<String> {
         let (path, _) =
             yaml::walk(&self.values).into_iter().find(|(path, _)| yaml::dotted(path) == key)?;
         let Some(document) = &self.document else { return Some(self.name.clone()) };
 
-        let path: Vec<&str> = path.iter().map(String::as_str).collect();
+        let path = self.keys(&path);
         let (line, _) = document.key_place(&path).unwrap_or_else(|| document.nearest_place(&path));
         Some(format!("{}:{line}", self.name))
     }
@@ -154,13 +162,15 @@ impl<'a> Parser<'a> {
 
     fn read_file(&self, path: &Path) -> Result<ValuesFile> {
         // A URL may contain a token, so don't repeat it.
-        if path.to_string_lossy().contains("://") {
+        let argument = path.to_string_lossy().into_owned();
+        if argument.contains("://") {
             let failure = invalid("--values", "expected a file, found a URL");
             return Err(failure.hint("download it first, or pipe it to `--values -`").into());
         }
 
-        let is_stdin = path == Path::new("-");
-        let path = if is_stdin { Path::new("/dev/stdin") } else { path };
+        let (file, key) = argument.rsplit_once('#').unwrap_or((&argument, ""));
+        let is_stdin = file == "-";
+        let path = Path::new(if is_stdin { "/dev/stdin" } else { file });
         let text = input_file::read_file_or_pipe(path, Kind::Settings)
             .map_err(|error| invalid("--values", &input_file::named(path, &error).to_string()))?;
         if is_stdin && text.is_empty() {
@@ -168,12 +178,29 @@ impl<'a> Parser<'a> {
         }
 
         let name = one_line(&path.to_string_lossy());
-        let reply = self.run(vec![StdinPart::hidden(&name, text.to_string())], &[])?;
-        let (document, mistakes) = yaml::parse_with_diagnostics(&text);
+        let (mut values, document) = self.parse(&name, &only_deployment(&text))?;
+
+        let part: Vec<String> = key.split_terminator('.').map(str::to_owned).collect();
+        values = match at(&values.into(), &part) {
+            Some(Value::Object(values)) => values.clone(),
+            // Argo CD also takes them as a string.
+            Some(Value::String(text)) => self.parse(&name, text)?.0,
+            _ => return Err(invalid("--values", &format!("`{name}` has no `{key}`")).into()),
+        };
+        Ok(ValuesFile { argument, name, values, part, document })
+    }
+
+    fn parse(
+        &self,
+        name: &str,
+        text: &str,
+    ) -> Result<(Map<String, Value>, Option<yaml::Document>)> {
+        let reply = self.run(vec![StdinPart::hidden(name, text.to_owned())], &[])?;
+        let (document, mistakes) = yaml::parse_with_diagnostics(text);
         if !reply.success() && reply.stderr.contains("failed to parse") {
-            return Err(unparsable(&name, &mistakes).into());
+            return Err(unparsable(name, &mistakes).into());
         }
-        Ok(ValuesFile { name, values: printed_values(&reply)?, document })
+        Ok((printed_values(&reply)?, document))
     }
 
     /// Has Helm put a numbered placeholder at each key, and then swaps in the real values.
@@ -232,6 +259,24 @@ impl<'a> Parser<'a> {
         }
         self.tools.run(&call_without_cluster(&args).with_stdin(values))
     }
+}
+
+/// A `HelmRelease` often shares its file with other manifests. Blanks those, to keep
+/// the line numbers.
+fn only_deployment(text: &str) -> String {
+    let deploys = |document: &str| {
+        document
+            .lines()
+            .any(|line| matches!(line.trim_end(), "kind: HelmRelease" | "kind: Application"))
+    };
+
+    let documents: Vec<&str> = text.split("\n---").collect();
+    let best = documents.iter().enumerate().filter(|(_, it)| deploys(it));
+    let Some((index, document)) = best.max_by_key(|(_, it)| it.contains("rabbitmq")) else {
+        return text.to_owned();
+    };
+    let earlier_lines = documents[..index].join("\n").matches('\n').count();
+    "\n".repeat(earlier_lines + usize::from(index > 0)) + document
 }
 
 fn printed_values(reply: &CommandOutput) -> Result<Map<String, Value>> {

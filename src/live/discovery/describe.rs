@@ -12,7 +12,7 @@ use crate::kube::objects::pod::Pod;
 use crate::kube::target::{INSTANCE, Target};
 use crate::kube::{kubectl, objects};
 use crate::live::state::pod::image_parts;
-use crate::live::{MAX_BROKERS, require_plausible_size};
+use crate::live::{MAX_BROKERS, ownership, require_plausible_size};
 use crate::profile::discovered::{Discovered, NodeName};
 use crate::profile::{Profile, Release, draft};
 use crate::system::parallel;
@@ -97,6 +97,9 @@ fn discover(workload: &Workload, objects: &[Value], sources: &[Value]) -> Result
         namespace: namespace.clone(),
         chart: workload.chart().map(str::to_owned),
         has_helm_release: workload.has_helm_release,
+        is_in_larger_release: !workload.has_helm_release
+            && set.metadata.annotation(ownership::RELEASE).is_some(),
+        rendered_as: workload.rendered_as().map(str::to_owned),
         has_operator: workload.has_operator,
         is_managed: has_own_secret || pod.uses_secret(&own_secret),
         repository: repository.to_owned(),
@@ -106,6 +109,7 @@ fn discover(workload: &Workload, objects: &[Value], sources: &[Value]) -> Result
         pod_of_deployment,
         outgoing_pod: outgoing.map(|pod| pod.metadata.name.clone()),
         is_scaled_to_zero: set.spec.replicas == Some(0),
+        has_claim_template,
         single_claim: claim.map(str::to_owned),
         node_name: node_name(workload, broker, sources),
         configuration: login::configuration(pod, broker, sources),

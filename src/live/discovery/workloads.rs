@@ -11,7 +11,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::kube::read::Objects;
-use crate::kube::target::Target;
+use crate::kube::target::{INSTANCE, Target};
 use crate::kube::tools::Tools;
 use crate::live::failed_read::FailedRead;
 use crate::live::journal::{Journal, StoredJournal};
@@ -107,6 +107,13 @@ impl Workload {
     /// The chart and its version, such as `rabbitmq-16.0.16`.
     pub(crate) fn chart(&self) -> Option<&str> {
         self.set.metadata.chart()
+    }
+
+    /// The release name in the selector. Argo CD and `helm template` leave no other trace of it.
+    pub(super) fn rendered_as(&self) -> Option<&str> {
+        let labels = &self.set.spec.selector.match_labels;
+        let name = labels.get(INSTANCE).or(labels.get("release"))?;
+        Some(name.as_str()).filter(|name| is_dns_label(name))
     }
 
     fn identity(&self) -> (String, String, bool) {
@@ -221,7 +228,11 @@ impl Workloads {
         let has_name = |workload: &&Workload| {
             name.is_none_or(|name| workload.release == name || workload.set.metadata.name == name)
         };
-        self.all.iter().filter(has_name).collect()
+        let found: Vec<&Workload> = self.all.iter().filter(has_name).collect();
+        if !found.is_empty() {
+            return found;
+        }
+        self.all.iter().filter(|workload| workload.rendered_as() == name).collect()
     }
 
     /// Where mqctl searched, for use in a message.

@@ -303,7 +303,7 @@ fn is_caused_by_old_field(
         return Ok(false);
     }
 
-    let reply = tools.run(&kubectl::dry_run_replace(target, objects))?;
+    let reply = tools.run(&kubectl::dry_run_replace(target, objects, "name"))?;
     let accepted = format!("statefulset.apps/{}", target.stateful_set);
     Ok(reply.stdout.lines().any(|line| line == accepted))
 }

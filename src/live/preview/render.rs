@@ -25,7 +25,7 @@ pub(crate) fn render_chart(
     release: &Release,
     state: &ClusterState,
 ) -> Result<CommandOutput> {
-    let call = template_call(cache, release, state, &release.profile.chart_values())?;
+    let call = template_call(cache, release, state, &chart_values(&release.profile, state))?;
     tools.run(&call)
 }
 

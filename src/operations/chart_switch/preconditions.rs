@@ -31,9 +31,7 @@ use crate::text::printable::one_line;
 use crate::text::{Text, mqctl, text};
 
 pub(crate) fn side_by_side(profile: &Profile) -> Text {
-    let new = format!("{}-next", profile.name);
-    mqctl!["migrate", profile.name, "--chart", "builtin", "--as", new]
-        .comment("moves the messages to a second release instead")
+    profile.side_by_side().comment("moves the messages to a second release instead")
 }
 
 fn impossible(live: &Live, code: ErrorCode, reason: &str) -> Failure {
@@ -87,7 +85,7 @@ pub(crate) fn require_recent(live: &Live, version: &str) -> Result<(), Failure> 
 
     let profile = &live.release().profile;
     let way_forward = match FrozenImage::of_profile(profile, version) {
-        Some(frozen) => Text::from(&frozen.way_out(profile, None)),
+        Some(frozen) => Text::from(&frozen.way_out(profile, live, None)),
         None => mqctl!["upgrade", profile.name, "--to", OLDEST_TESTED].comment("then try again"),
     };
 

@@ -85,7 +85,7 @@ impl<'a> CredentialsSecret<'a> {
 }
 
 /// The JSON of a Secret up to the first key of its `data`. Two braces are left open.
-pub(super) fn manifest_up_to_data(metadata: &Value) -> String {
+pub(crate) fn manifest_up_to_data(metadata: &Value) -> String {
     let kind = r#""apiVersion":"v1","kind":"Secret","type":"Opaque""#;
     format!(r#"{{{kind},"metadata":{metadata},"data":{{"#)
 }

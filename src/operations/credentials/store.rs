@@ -8,10 +8,11 @@ use crate::live::state::ClusterState;
 use crate::system::secret::SecretKind;
 
 /// Writes new secrets into the secrets file. `generate` lists those that no earlier step has
-/// generated.
+/// generated. Unless the file `is_only_copy`, the plan goes on if it can't be written.
 pub(crate) fn write_secrets_file(
     credentials: &ResolvedCredentials,
     generate: Vec<SecretKind>,
+    is_only_copy: bool,
 ) -> Option<Step> {
     let mut write = Vec::new();
     let mut origins = Vec::new();
@@ -38,8 +39,14 @@ pub(crate) fn write_secrets_file(
     };
 
     let name = credentials.file_name();
-    let step = Step::changes(Verb::WRITE_NEW, name, format!("{origin}, mode 0600"))
-        .action(LocalChange::WriteSecretsFile { file: credentials.file.clone(), generate, write });
+    let step = Step::changes(Verb::WRITE_NEW, name, format!("{origin}, mode 0600")).action(
+        LocalChange::WriteSecretsFile {
+            file: credentials.file.clone(),
+            generate,
+            write,
+            is_only_copy,
+        },
+    );
     Some(step)
 }
 

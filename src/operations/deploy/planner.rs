@@ -48,6 +48,7 @@ pub struct Additions<'a> {
     /// Imports the definitions if they couldn't be compared in advance.
     pub(super) late_import: Option<Step>,
     pub(super) omissions: read_back::Omissions,
+    pub(super) chart_secret: Option<Step>,
     /// Issues a new certificate.
     pub(super) certificate: Option<Step>,
     /// Whether a broker is currently rejecting TLS logins.
@@ -71,6 +72,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
         pruning,
         late_import,
         omissions,
+        chart_secret,
         mut certificate,
         fails_tls_login,
         bindings,
@@ -89,6 +91,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     let change = &ReleaseChange { transition, ..*change };
     let rollout = rollout::plan(change, runs_helm);
     let mut phases = change_release(change, runs_helm, rollout.as_ref())?;
+    phases.prepare.extend(chart_secret);
     if !change.transition.is_full_stop {
         phases.boot.extend(start::withdraw_announcement(state));
     }

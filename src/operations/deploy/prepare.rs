@@ -13,6 +13,7 @@ use super::planner::{self, Additions};
 use super::release_change::{ReleaseChange, Transition};
 use super::request::{ChangeRequest, Mode, OptIns, continues_version_step};
 use super::revisions::Revisions;
+use super::steps::chart_secret;
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{distribution, recreate_statefulset, secret_values};
 use super::{
@@ -137,7 +138,6 @@ pub(crate) fn prepare(
     opt_ins: OptIns<'_>,
     context: &Context,
 ) -> Result<PreparedPlan> {
-    credentials::withhold_variables();
     let release = context.load_with_policy(name, LookupPolicy::Always)?;
     context.require_tools()?;
     let local = read_local_credentials(context, &release.profile)?;
@@ -401,7 +401,7 @@ pub(crate) fn read_local_credentials(
 ) -> Result<ResolvedCredentials> {
     let local = credentials::local(context, profile)?;
 
-    warn_if_tracked(context, &local.file);
+    warn_unless_ignored(context, &local.file);
     for warning in unexpanded::in_secret_values(profile, &local.secrets.values) {
         output::print_warning(warning);
     }
@@ -414,16 +414,16 @@ pub(crate) fn read_local_credentials(
     Ok(local)
 }
 
-/// Warns if Git tracks the secrets file. Git runs only if the file is in a repository.
-fn warn_if_tracked(context: &Context, file: &Path) {
+/// Warns if the secrets file could end up in Git. Git runs only if the file is in a repository.
+pub(crate) fn warn_unless_ignored(context: &Context, file: &Path) {
     if git::ancestor_dirs(file).is_empty() || sops::is_encrypted(file) {
         return;
     }
 
-    let reply = context.tools.run(&git::tracked(file));
-    if git::is_tracked(reply) == Some(true) {
-        output::print_warning(git::tracked_warning(file));
-        output::print_hint(git::untrack(file));
+    let status = git::FileStatus::read(context.tools.run(&git::status(file)));
+    if let Some((warning, hint)) = status.and_then(|status| status.problem(file)) {
+        output::print_warning(warning);
+        output::print_hint(hint);
     }
 }
 
@@ -554,6 +554,8 @@ fn plan_additions<'a>(
     if change.awaits_chart() {
         return Ok(additions);
     }
+
+    additions.chart_secret = chart_secret::create(&context.tools, change, objects)?;
 
     // Every plan with steps tests the login itself.
     let may_have_no_steps = !issues_certificate

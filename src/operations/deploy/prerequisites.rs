@@ -35,13 +35,22 @@ pub(super) fn adoption(
         Err(_) => return Ok(None),
     };
 
-    let conflicts = ownership::fetch_conflicts(&context.tools, &release.target, &objects)?;
+    let has_brokers = state.release.is_missing()
+        && state.stateful_set.is_some()
+        && !request.opt_ins.replaces_release;
+    let conflicts =
+        ownership::fetch_conflicts(&context.tools, &release.target, &objects, has_brokers)?;
     let command_name = request.operation.command_name();
     match adopt_objects::refusal(&release.profile, command_name, &conflicts) {
         None => Ok(None),
         Some(_) if request.opt_ins.adopt && adopt_objects::can_adopt(&conflicts) => {
-            Ok(Some(adopt_objects::plan(release, state, command_name, &conflicts)))
+            Ok(Some(if has_brokers {
+                adopt_objects::plan_for_brokers(context, request, &conflicts)?
+            } else {
+                adopt_objects::plan(release, state, command_name, &conflicts)
+            }))
         }
+        Some(refusal) if request.opt_ins.adopt => Err(refusal.into()),
         Some(refusal) => {
             Err(deployed_from_git(state, &release.profile.name).unwrap_or(refusal).into())
         }

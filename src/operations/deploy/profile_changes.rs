@@ -8,7 +8,8 @@ use super::release_change::ReleaseChange;
 use crate::kube::objects;
 use crate::live::journal::RecordedChange;
 use crate::profile::{self, Release, record};
-use crate::system::secret::in_values::{self, MASK};
+use crate::system::secret::in_values::MASK;
+use crate::system::secret::in_values::masked;
 use crate::system::yaml;
 use crate::text::printable::one_line;
 use crate::text::{Style, Text};
@@ -63,31 +64,6 @@ fn add_invisible_changes(changes: &mut Vec<RecordedChange>, old: &Value, new: &V
 
 /// Each setting's entries, keyed by path: the elements of a list, or the lines of a string.
 type Settings = BTreeMap<Vec<String>, Vec<String>>;
-
-/// Masks what looks like a secret, and the data of any Secret that the values deploy.
-fn masked(fields: &Value) -> Value {
-    let mut fields = in_values::masked(fields);
-    mask_secret_objects(&mut fields);
-    fields
-}
-
-fn mask_secret_objects(value: &mut Value) {
-    let is_secret = value["kind"] == "Secret";
-    match value {
-        Value::Object(fields) => {
-            for (key, inner) in fields {
-                if is_secret && matches!(key.as_str(), "data" | "stringData") {
-                    *inner = MASK.into();
-                }
-                mask_secret_objects(inner);
-            }
-        }
-        Value::Array(elements) => elements.iter_mut().for_each(mask_secret_objects),
-        // Many charts also accept a manifest as a template string.
-        Value::String(manifest) if manifest.contains("kind: Secret") => *value = MASK.into(),
-        _ => {}
-    }
-}
 
 fn settings(fields: &Value) -> Settings {
     let mut settings = Settings::new();

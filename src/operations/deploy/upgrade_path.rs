@@ -89,7 +89,7 @@ pub(super) fn require_published(
     }
 
     let message = format!("`{}` has no {to}, because {}", profile.image.repository, end_of_line());
-    let mut switch = frozen.way_out(profile, None);
+    let mut switch = frozen.way_out(profile, state, None);
     if is_past_the_end(&profile.image.tag)
         && let Some(running) = state.volume_image()
     {
@@ -107,7 +107,7 @@ pub(super) fn require_published(
 fn offer_official_image(failure: Failure, profile: &Profile, state: &ClusterState) -> Failure {
     let Some(frozen) = frozen_image(profile, state) else { return failure };
     let reason = format!("or switch to the official image first, since {}: ", end_of_line());
-    failure.hint(text![reason, &frozen.way_out(profile, None)])
+    failure.hint(text![reason, &frozen.way_out(profile, state, None)])
 }
 
 fn frozen_image(profile: &Profile, state: &ClusterState) -> Option<FrozenImage> {

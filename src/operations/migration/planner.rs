@@ -9,6 +9,7 @@ use super::transfer::{ClusterEndpoint, StartShovels, TransferCheck, TransferStag
 use crate::chart;
 use crate::definitions::queue_types::QueueTypes;
 use crate::definitions::{DefinitionsFile, ImportPurpose};
+use crate::diagnosis::finding::Fix;
 use crate::engine::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step, Verb};
 use crate::kube::target::{Origin, Target};
 use crate::live::journal::Migration;
@@ -41,8 +42,8 @@ pub struct MigrationInput<'a> {
     pub is_deployment: bool,
     /// The old client Service no longer leads to the old brokers.
     pub is_rerouted: bool,
-    /// The old release could switch charts in place if it had a profile.
-    pub only_lacks_profile: bool,
+    /// How the old release could get a profile, if it could then switch charts in place.
+    pub way_in_place: Option<Fix>,
     pub new: ClusterEndpoint,
     /// The new release's profile.
     pub profile: &'a Profile,
@@ -378,10 +379,10 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
 
 fn why_side_by_side(input: &MigrationInput<'_>) -> String {
     let old = &input.old.name;
-    if input.only_lacks_profile {
+    if let Some(steps) = &input.way_in_place {
         return format!(
-            "{old} has no profile; to switch in place and keep its address and volumes, first run {}",
-            mqctl!["init", input.old.target.release]
+            "{old} has no profile; to switch in place and keep its address and volumes, first run \
+             {steps}"
         );
     }
     if !input.has_old_profile() {

@@ -17,7 +17,7 @@ use crate::operations::credentials::store::write_secrets_file;
 use crate::profile::draft::ProfileDraft;
 use crate::profile::existing::{self, ExistingFile};
 use crate::profile::{NameClash, Profile, Release};
-use crate::system::git;
+use crate::system::{git, secrets_file};
 use crate::text::{Command, Text, mqctl, shell, text};
 use crate::ui::page::Page;
 
@@ -61,7 +61,7 @@ pub fn init(input: &InitInput<'_>) -> Result<Plan> {
         steps.push(write);
     }
     steps.extend(write_rule(&input.files));
-    steps.extend(write_secrets_file(input.credentials, input.credentials.to_generate()));
+    steps.extend(write_secrets_file(input.credentials, input.credentials.to_generate(), true));
     steps.extend(input.save_values.clone());
     steps.extend(create_namespace(input));
 
@@ -98,6 +98,9 @@ fn profile_args(profile: &Profile) -> Vec<String> {
 pub(crate) fn write_profile(files: &ProfileFiles<'_>) -> Result<Option<Step>> {
     let (verb, detail, diff) = match &files.existing {
         ExistingFile::Same => return Ok(None),
+        ExistingFile::Missing if files.draft.needs_review => {
+            (Verb::CREATE, "review it for secrets before you commit it", None)
+        }
         ExistingFile::Missing => (Verb::CREATE, "safe to commit", None),
         _ if !files.may_replace => return Err(already_exists(files).into()),
         ExistingFile::Different(diff) => (
@@ -187,7 +190,11 @@ fn warnings(input: &InitInput<'_>) -> Vec<Text> {
 }
 
 pub(crate) fn profile_warnings(profile: &Profile) -> impl Iterator<Item = Text> {
-    profile.warnings.iter().map(|warning| format!("`{}`: {}", warning.path, warning.text).into())
+    let guest = "the administrator is `guest`, the first username an attacker will try";
+    let guest = (profile.credentials.username == "guest").then(|| guest.into());
+
+    let warnings = profile.warnings.iter();
+    warnings.map(|warning| format!("`{}`: {}", warning.path, warning.text).into()).chain(guest)
 }
 
 /// Warns about anything that would block an installation in this namespace.
@@ -240,6 +247,9 @@ fn name_clash_warning(input: &InitInput<'_>) -> Option<String> {
 /// Reads any existing file at the new profile's path, and the `.gitignore` next to it.
 pub(crate) fn read_files(draft: &ProfileDraft, may_replace: bool) -> Result<ProfileFiles<'_>> {
     let existing = existing::compare(draft)?;
-    let ignore = git::missing_gitignore_rule(&ignore_file(&draft.profile.path))?;
+    let Profile { path, name, .. } = &draft.profile;
+    secrets_file::require_ignorable(&secrets_file::secrets_file_path(path, name))?;
+
+    let ignore = git::missing_gitignore_rule(&ignore_file(path))?;
     Ok(ProfileFiles { draft, existing, ignore, may_replace })
 }

@@ -35,7 +35,7 @@ pub(crate) fn parse(
         Failure::before_changes(ErrorKind::Mismatch, message)
             .hint("if the chart has moved, pass its location with --chart")
     })?;
-    Ok(ProfileDraft { profile, text })
+    Ok(ProfileDraft { needs_review: false, profile, text })
 }
 
 /// The `profiles` directory may not exist yet, in which case a path through it can't be resolved.

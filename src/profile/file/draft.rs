@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use anyhow::Result;
 use serde_json::{Map, Value, json};
 use similar::TextDiff;
 use strum::VariantArray;
@@ -148,6 +149,8 @@ pub struct ProfileDraft {
     pub profile: Profile,
     /// The complete file contents.
     pub text: String,
+    /// Whether it has imported values, in which mqctl may have overlooked a secret.
+    pub needs_review: bool,
 }
 
 /// The answers for one profile. Unanswered fields keep their defaults.
@@ -239,7 +242,11 @@ impl InitAnswers {
     ) -> Result<ProfileDraft, InvalidProfile> {
         let text = self.text(&name_of(path));
         let profile = read_with(&text, path, lookup).map_err(|error| error.into_invalid(path))?;
-        Ok(ProfileDraft { profile, text })
+        Ok(ProfileDraft { profile, text, needs_review: self.needs_review() })
+    }
+
+    fn needs_review(&self) -> bool {
+        self.imported.as_ref().is_some_and(|imported| !imported.values.is_empty())
     }
 
     /// Returns why this answer is invalid for the field, or `None` if it's valid.
@@ -274,8 +281,13 @@ impl InitAnswers {
         let mut template = Template::new();
         self.fill_in(&mut template, name);
 
+        let advice = if self.needs_review() {
+            "\n# Before you commit it, check `values` for any secret that mqctl overlooked."
+        } else {
+            " It's safe to commit."
+        };
         let mut text = format!(
-            "# Profile for the RabbitMQ cluster `{name}`. It's safe to commit.\n\
+            "# Profile for the RabbitMQ cluster `{name}`.{advice}\n\
              # See `mqctl help profile` for more settings, or `mqctl profile schema` for all.\n\n"
         );
         let examples = self.examples();

@@ -25,11 +25,11 @@ pub fn compare(draft: &ProfileDraft) -> Result<ExistingFile> {
     let path = draft.profile.path.as_path();
     match load(path) {
         Ok(existing) if existing == draft.profile => Ok(ExistingFile::Same),
-        // `load` doesn't run Helm, so a profile whose chart only Helm can identify is treated as
-        // different.
+        // `load` doesn't run Helm, so it may know less about the same chart.
         Ok(_) | Err(LoadError::ChartLookup(_)) => {
             let existing = input_file::read_if_present(path)?.unwrap_or_default();
-            Ok(ExistingFile::Different(difference(path, &existing, &draft.text)))
+            let diff = difference(path, &existing, &draft.text);
+            Ok(if diff.is_empty() { ExistingFile::Same } else { ExistingFile::Different(diff) })
         }
         Err(LoadError::Invalid(_)) => Ok(ExistingFile::Invalid),
         Err(LoadError::Unreadable(error)) if error.kind() == ErrorKind::NotFound => {

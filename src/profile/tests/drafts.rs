@@ -5,7 +5,6 @@ use std::path::Path;
 use proptest::prelude::*;
 use strum::VariantArray as _;
 
-use super::*;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft, difference};
 use crate::system::secret::placeholder::source_instead_of_setting;
 
@@ -91,7 +90,7 @@ proptest! {
     #[test]
     fn valid_answers_produce_an_equivalent_profile(given in answers(valid)) {
         let draft = drafted(&given);
-        let ProfileDraft { profile, text } = draft
+        let ProfileDraft { profile, text, .. } = draft
             .draft(Path::new(PATH), &no_lookup)
             .map_err(|error| TestCaseError::fail(error.to_string()))?;
         for &field in InitField::VARIANTS {

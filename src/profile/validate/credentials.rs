@@ -14,7 +14,7 @@ use crate::system::dns_names::{is_dns_name, is_name_char};
 #[derive(JsonSchema)]
 #[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct RawCredentials<'a> {
-    /// Name of the initial administrator. `guest` is only allowed with an external chart.
+    /// Name of the initial administrator.
     #[schemars(pattern(USERNAME))]
     #[schemars(extend("default" = Credentials::USERNAME, "examples" = ["shop"]))]
     pub(super) username: Option<&'a str>,
@@ -79,12 +79,9 @@ impl<'a> RawCredentials<'a> {
         }
     }
 
-    /// An external chart may let `guest` log in from other hosts.
-    pub(super) fn check(&self, has_external_chart: bool, errors: &mut Diagnostics) -> Credentials {
+    pub(super) fn check(&self, errors: &mut Diagnostics) -> Credentials {
         let username = self.username.unwrap_or(Credentials::USERNAME);
-        if let Err(text) = check_username(username)
-            && !(has_external_chart && username == "guest")
-        {
+        if let Err(text) = check_username(username) {
             errors.at_value(&["credentials", "username"], text);
         }
 
@@ -192,9 +189,6 @@ pub(crate) fn check_username(name: &str) -> Result<(), &'static str> {
         return Err(
             "expected 1 to 64 letters, digits, `.`, `_` or `-`, starting with a letter or digit",
         );
-    }
-    if name == "guest" {
-        return Err("RabbitMQ only lets this user log in from localhost; choose another name");
     }
     Ok(())
 }

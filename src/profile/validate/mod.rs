@@ -70,7 +70,7 @@ pub(super) fn check(
     let replicas = file.replicas.unwrap_or(DEFAULT_REPLICAS);
     let replicas = check_replicas(replicas, has_external_chart, errors);
     let storage = check_storage(&file.storage, has_external_chart, errors);
-    let credentials = file.credentials.check(has_external_chart, errors);
+    let credentials = file.credentials.check(errors);
 
     // Resolve the chart after these fields, so that Helm isn't run for an invalid profile.
     let ResolvedChart { chart, embedded, exported } = chart::resolve(file, path, lookup, errors)?;

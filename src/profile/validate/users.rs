@@ -160,6 +160,7 @@ fn read_name(user: &Section<'_>, administrator: &str, errors: &mut Diagnostics) 
     let name = user.text("name", Expected::Text, errors)?;
     let problem = match check_username(name) {
         Err(problem) => problem,
+        Ok(()) if name == "guest" => "attackers try this name first; choose another one",
         Ok(()) if name == administrator => {
             "this is the administrator in `credentials`; choose another name"
         }

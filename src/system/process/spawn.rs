@@ -20,8 +20,13 @@ static SPAWNING: Mutex<()> = Mutex::new(());
 /// is global, like the environment itself, so it also covers code that creates its own runner.
 static WITHHELD: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// Adds environment variables that no child process may inherit.
-pub fn remove_from_env(variables: Vec<String>) {
+/// The beginnings of the variables that kubectl, Helm and their credential plugins log in with.
+const FOR_LOGINS: [&str; 8] =
+    ["AWS_", "AZURE_", "CLOUDSDK_", "GOOGLE_", "HELM_", "HTTPS_PROXY", "KUBECONFIG", "VAULT_"];
+
+/// Adds environment variables that no child process may inherit, unless a login depends on them.
+pub fn remove_from_env(mut variables: Vec<String>) {
+    variables.retain(|name| !FOR_LOGINS.iter().any(|start| name.starts_with(start)));
     lock(&WITHHELD).extend(variables);
 }
 

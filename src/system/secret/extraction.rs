@@ -82,8 +82,8 @@ impl Extraction<'_> {
             (Value::String(text), None) if !is_reference(text) => {
                 *text = self.store(text, spot, None);
             }
-            (Value::Number(number), _) => {
-                *value = self.store(&number.to_string(), spot, None).into();
+            (Value::Number(_) | Value::Bool(_), _) => {
+                *value = self.store(&value.to_string(), spot, None).into();
             }
             // The secret was only detected in the command as a whole, so it could be any of the
             // words.

@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 
 use super::detector::{contains_secret, is_harmless, is_secret_name, refers};
 use super::placeholder::{TEMPLATE_ACTION, without_expressions};
+use super::references::is_reference;
 use super::{Secret, SecretKind, SecretStore};
 use crate::system::conf;
 
@@ -142,6 +143,23 @@ impl Search<'_> {
         self.spots.push(Spot { path: self.path.clone(), line });
     }
 
+    /// Whatever goes into a Secret is secret, no matter what it's called or what it looks like.
+    fn record_all(&mut self, value: &Value) {
+        let children: Vec<(String, &Value)> = match value {
+            Value::Object(map) => map.iter().map(|(key, it)| (key.clone(), it)).collect(),
+            Value::Array(list) => (0..).map(|index: usize| index.to_string()).zip(list).collect(),
+            Value::String(text) if text.is_empty() || is_reference(text) => return,
+            Value::Null => return,
+            _ => return self.record(None),
+        };
+
+        for (key, child) in children {
+            self.path.push(key);
+            self.record_all(child);
+            self.path.pop();
+        }
+    }
+
     /// Searches a mapping. Variables and headers have separate keys for the name and the value:
     /// `{name: MY_PASSWORD, value: …}`.
     fn search_map(&mut self, map: &Map<String, Value>, under_secret_key: bool) {
@@ -150,10 +168,16 @@ impl Search<'_> {
             .filter_map(|key| map.get(*key)?.as_str())
             .any(is_secret_name);
 
+        let is_secret_object = map.get("kind").is_some_and(|kind| kind == "Secret");
+
         for (key, value) in map {
+            // One chart's `extraSecrets` is a list of references instead.
+            let is_in_secret = (is_secret_object && matches!(key.as_str(), "data" | "stringData"))
+                || (key == "extraSecrets" && value.is_object());
             let is_secret_key = is_secret_name(key) || (has_secret_name && key == "value");
             self.path.push(key.clone());
             match value {
+                _ if is_in_secret => self.record_all(value),
                 Value::Number(_) if is_secret_key => self.record(None),
                 _ => self.search(value, is_secret_key || (under_secret_key && !refers(key))),
             }

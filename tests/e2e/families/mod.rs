@@ -1,6 +1,7 @@
 //! Third-party charts. If `MQCTL_E2E_CHARTS` is set, every test with a family in its name runs the
 //! public chart.
 
+pub(crate) mod adoption;
 mod chart_secret;
 mod dead_values;
 mod deadlock;
@@ -19,6 +20,7 @@ use crate::harness::runner::Test;
 pub(crate) fn tests() -> Vec<Test> {
     [
         journey::tests(),
+        adoption::tests(),
         chart_secret::tests(),
         dead_values::tests(),
         deadlock::tests(),

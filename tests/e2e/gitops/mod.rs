@@ -2,6 +2,7 @@
 //! may be deleted, no confirmed message may be lost, and the controller must be back in charge
 //! afterward.
 
+mod adoption;
 mod advice;
 mod deadlock;
 mod guide;
@@ -11,7 +12,7 @@ mod suspension;
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [deadlock::tests(), suspension::tests(), guide::tests(), advice::tests()]
+    [deadlock::tests(), suspension::tests(), guide::tests(), advice::tests(), adoption::tests()]
         .into_iter()
         .flatten()
         .collect()

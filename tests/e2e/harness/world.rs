@@ -209,7 +209,8 @@ impl World {
 
     /// Returns the StatefulSet name. The test charts are set up to use the release name.
     pub(crate) fn stateful_set(&self) -> &'static str {
-        if self.profile["chart"] == "operator" { "mq-server" } else { NAME }
+        let chart = &self.profile["chart"];
+        if chart == "operator" || chart["ref"] == "operator" { "mq-server" } else { NAME }
     }
 
     /// Returns the names of the first three pods.

@@ -182,12 +182,11 @@ fn adopted(world: &mut World) {
         |world: &World| Broker::of(&world.namespace, world.pod(0), &password).with_user(&user);
     broker(world).publish(Kind::Classic, MESSAGES);
 
-    world.set_field("/credentials", json!({"username": user}));
-    world
-        .mqctl(&["install", NAME, "--yes"])
-        .expect(78)
-        .assert_stderr(&["mqctl credentials adopt mq"]);
-    world.mqctl(&["credentials", "adopt", NAME, "--yes"]).expect(0);
+    std::fs::remove_file(world.work().join("profiles/mq.yaml")).expect("the profile");
+    let init = world.mqctl(&["init", NAME, "-n", &world.namespace.0, "--yes"]).expect(0);
+    assert!(init.stdout.contains("mqctl install mq --adopt-objects"), "{}", init.summary());
+    world.read_profile();
+
     world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["--adopt-objects"]);
     world.mqctl(&["delete", NAME, "--yes"]).expect(78).assert_stderr(&["--adopt-objects"]);
     let adopt = ["install", NAME, "--yes", "--adopt-objects"];
@@ -196,7 +195,9 @@ fn adopted(world: &mut World) {
     world.set_field("/storage/size", json!("1Gi"));
     kill_after(world, &adopt, "Adopted 1 object");
     assert_in_charge(world);
-    world.mqctl(&adopt).expect(0);
+    let upgrade = world.mqctl(&adopt).expect(0);
+    println!("{}", upgrade.everything());
+    upgrade.assert_stderr(&["Roll out the change", "No unexpected loss"]);
     assert_settled(world);
     // Bypass mqctl to show that the volumes and credentials survive no matter who deletes the
     // release.

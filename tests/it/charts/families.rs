@@ -27,18 +27,19 @@ fn plan(chart: &str, tag: &str, more: &str) -> Transcript {
 
 #[test]
 fn plan_names_corrected_chart_defaults() {
-    assert_snapshot!(plan("cloudpirates", "4.0.5-management", "").stdout, @"
+    assert_snapshot!(plan("cloudpirates", "4.0.5-management", "").stdout, @r"
     test / rabbitmq / prodmq     Install: cloudpirates rabbitmq-0.21.18 · RabbitMQ 4.0.5-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Create Secret prodmq                    for applications to read
       +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
            podManagementPolicy: OrderedReady                   Mnesia brokers that start together can load stale metadata after a crash
            peerDiscoveryK8sPlugin.enabled: true                without it, the brokers won't form a cluster
            serviceAccount.automountServiceAccountToken: true   before 4.1, brokers need the token to discover peers through the API server
            livenessProbe.initialDelaySeconds: 600              a broker may wait 300 s for its peers, but the default probe kills it after 180 s
 
-    Use -v to see all 6 steps.
+    Use -v to see all 7 steps.
     ");
     assert_snapshot!(plan("groundhog2k", "4.3.8-management", "").stdout, @"
     test / rabbitmq / prodmq     Install: groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each

@@ -206,7 +206,7 @@ fn names_the_available_versions_if_one_is_missing() {
 
 #[test]
 fn a_template_in_the_values_gets_the_password() {
-    let template = r#"extraSecrets: {boot: {file: '{"password": "{{ .Values.auth.password }}"}'}}"#;
+    let template = "extraConfiguration: 'ssl_options.password = {{ .Values.auth.password }}'";
     let text = profile("ref: bitnami/rabbitmq, version: 16.0.14");
     let world = World::new();
     world.profile("prodmq", &text.replace("values: {", &format!("values: {{{template}, ")));

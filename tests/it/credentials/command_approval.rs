@@ -163,6 +163,7 @@ fn ignores_programs_in_the_git_configuration() {
         assert!(done.status.success(), "{args:?}: {}", String::from_utf8_lossy(&done.stderr));
     };
     git(&["init", "--quiet"]);
+    world.write("work/.gitignore", "*.secrets.yaml\n");
     git(&["add", "profiles/prodmq.yaml"]);
     git(&["config", "core.fsmonitor", "./profiles/password.sh"]);
     git(&["update-index", "--fsmonitor"]);

@@ -276,7 +276,7 @@ fn reports_all_mistakes_of_users() {
     world.profile("prodmq", &format!("{PROFILE}{USERS}{more}"));
     let output = assert_refusal_without_calls(&world.run(&UPGRADE), 65);
     assert!(!output.contains("canary"), "{output}");
-    assert_snapshot!(output, @"
+    assert_snapshot!(output, @r"
     $ mqctl upgrade prodmq --yes   [exit 65]
     error: profiles/prodmq.yaml has 15 errors
       8:10  `users.1.name`                 an earlier entry has the same name
@@ -289,7 +289,7 @@ fn reports_all_mistakes_of_users() {
       9:26  `users.2.password`             expected either `{generate: true}` or `{secret: {name: NAME, key: KEY}}`; a profile must not contain the password itself
       9:42  `users.2.tags`                 RabbitMQ ignores `admin`; did you mean `administrator`?
       9:42  `users.2.tags`                 expected tags of 1 to 64 letters, digits, `.`, `_` or `-`
-     10:10  `users.3.name`                 RabbitMQ only lets this user log in from localhost; choose another name
+     10:10  `users.3.name`                 attackers try this name first; choose another one
      10:36  `users.3.password.secret.key`   missing; expected a key in the Secret
      10:46  `users.3.password.secret`      unknown key; valid keys: name, key
      10:69  `users.3.permissions`          expected a list, found a string

@@ -8,6 +8,7 @@ use super::tour;
 use crate::fixtures::charts::{CHARTS, operator_release, with_public_chart};
 use crate::fixtures::clients::{old_release_with_legacy_client, with_misbehaving_clients};
 use crate::fixtures::credentials::{with_applied_binding, with_lost_credentials};
+use crate::fixtures::installations::{self, rabbitmq_cluster};
 use crate::fixtures::messages::with_dead_letters;
 use crate::fixtures::migrations::ready_to_migrate;
 use crate::fixtures::network::connectable;
@@ -53,6 +54,8 @@ pub fn given(state: &str) -> World {
         "a full shutdown without a profile" => unmanaged_deadlock(),
         "a values file" => with_values_file(),
         "a release of Helm alone" => ready_to_import(),
+        "a rendered chart" => rendered_chart(),
+        "a RabbitmqCluster" => rabbitmq_cluster(),
         "a release of another chart" => ready_to_migrate(),
         "a release of the operator" => operator_release(),
         _ => panic!("unknown state `{state}`"),
@@ -82,12 +85,23 @@ fn with_values_file() -> World {
     world
 }
 
+fn rendered_chart() -> World {
+    let world = installations::rendered_chart();
+    world.write("work/values.yaml", "fullnameOverride: prodmq\n");
+    copy_chart(&world, "bitnami-like");
+    world
+}
+
+fn copy_chart(world: &World, name: &str) {
+    world.remove("work/charts");
+    std::fs::create_dir(world.path("work/charts")).unwrap();
+    symlink(format!("{CHARTS}/{name}"), world.path("work/charts/rabbitmq")).unwrap();
+}
+
 fn ready_to_import() -> World {
     let family = stable();
     let world = installed_by_helm(&family);
-    world.remove("work/charts");
-    std::fs::create_dir(world.path("work/charts")).unwrap();
-    symlink(format!("{CHARTS}/stable-like"), world.path("work/charts/rabbitmq")).unwrap();
+    copy_chart(&world, "stable-like");
     world.object("next", &json!({"manifest": family.manifest("prodmq-mqctl-credentials")}));
     world
 }

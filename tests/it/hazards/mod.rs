@@ -102,7 +102,8 @@ impl Cell<'_> {
 
         if self.row.access == Access::Reads {
             let run = self.row.run(&world, &CONFIRM);
-            return report(&run, [crash(&run), change_in_a_read(&run)]);
+            let violations = report(&run, [crash(&run), change_in_a_read(&run)]);
+            return [violations, world.dead_ends(&run)].concat();
         }
 
         let dry_run = self.row.run(&world, &["--dry-run", "-o", "json"]);
@@ -112,6 +113,9 @@ impl Cell<'_> {
         // Only a plan that destroys something asks for the release name.
         let mut run = self.row.run(&world, &["--yes"]);
         let needs_name = run.code == Some(64);
+        if !needs_name && run.plan_changes().is_empty() {
+            violations.extend(world.dead_ends(&run));
+        }
         if needs_name {
             violations.extend(report(&run, [self.harm(&run, false)]));
             run = self.row.run(&world, &CONFIRM);

@@ -131,6 +131,9 @@ fn no_forbidden_read_passes_for_a_missing_object() {
             world.respond(&pattern, 1, "", &refusal);
             let run = row.run(&world, &CONFIRM);
             let output = run.output();
+            if run.plan_changes().is_empty() {
+                violations.extend(world.dead_ends(&run));
+            }
 
             let problem =
                 if claim.find_iter(&output).count() > claim.find_iter(&expected.output()).count() {

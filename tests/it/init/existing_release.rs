@@ -119,41 +119,6 @@ fn knows_where_the_public_charts_are() {
 }
 
 #[test]
-fn names_the_dependency_of_a_wrapper_chart() {
-    let world = installed_by_helm(&bitnami());
-    let set = bitnami().stateful_set("prodmq");
-    world.write(
-        "cluster/manifest",
-        &format!("---\n# Source: shop/charts/mq/templates/a.yaml\n{set}\n"),
-    );
-    assert_snapshot!(world.run(&INIT).output(), @"
-    $ mqctl init prodmq --yes   [exit 78]
-    `prodmq` already exists in namespace `rabbitmq`; reading its settings
-    error: `prodmq` uses chart `rabbitmq-16.0.16`, which includes RabbitMQ as subchart `mq`, so its settings cannot be imported; nothing was changed
-    hint: mqctl doctor prodmq -n rabbitmq
-          # works without a profile, as do status and recover
-    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new
-          # moves it to a release with a profile
-    ");
-}
-
-#[test]
-fn refuses_a_stateful_set_without_helm() {
-    let world = installed_by_helm(&bitnami());
-    world.remove("cluster/release");
-    let run = world.run(&["--namespace", "rabbitmq", "init", "prodmq", "--yes"]).assert_exit(78);
-    assert_snapshot!(run.output(), @"
-    $ mqctl --namespace rabbitmq init prodmq --yes   [exit 78]
-    `prodmq` already exists in namespace `rabbitmq`; reading its settings
-    error: `prodmq` is a StatefulSet without a Helm release, so its settings cannot be imported; nothing was changed
-    hint: mqctl doctor prodmq -n rabbitmq
-          # works without a profile, as do status and recover
-    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new
-          # moves it to a release with a profile
-    ");
-}
-
-#[test]
 fn takes_over_the_user_guest() {
     let mut family = bitnami();
     family.given["auth"]["username"] = "guest".into();

@@ -9,7 +9,7 @@ use crate::fixtures::charts::CHARTS;
 use crate::fixtures::cluster::read_file;
 use crate::fixtures::plain_helm::{bitnami, installed_by_helm};
 use crate::fixtures::releases::{PROFILE_FILE, before_init};
-use crate::harness::objects::{COOKIE, PASSWORD};
+use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
 
@@ -174,9 +174,14 @@ fn a_dead_value_is_reported_in_the_users_own_file() {
     let world = world();
     world.write("work/values.yaml", "# tuning\nextraConfigurations: heartbeat = 30\n");
     world.write("unread-values", "/extraConfigurations");
+    let report = "values.yaml:2: `extraConfigurations` has no effect";
 
+    let alone = init(&world, "-f values.yaml").assert_exit(65);
+    assert!(alone.stderr.contains(report), "{alone}");
+
+    world.write("work/values.yaml", "replicaCount: 3\nextraConfigurations: heartbeat = 30\n");
     let run = init(&world, "-f values.yaml").assert_exit(0);
-    assert!(run.stderr.contains("values.yaml:2: `extraConfigurations` has no effect"), "{run}");
+    assert!(run.stderr.contains(report), "{run}");
 }
 
 #[test]
@@ -272,4 +277,83 @@ fn reads_values_from_a_pipe() {
     let script = format!(r#"echo 'auth: {{password: {PASSWORD}}}' | "$0" "$@""#);
     world.transcribe(&args, &mut world.shell(&script, &args)).assert_exit(0);
     assert!(read_file(&world, SECRETS_FILE).contains(PASSWORD));
+}
+
+#[test]
+fn a_wrapped_file_is_refused_with_the_command_for_the_right_part() {
+    let values = "{fullnameOverride: prodmq, auth: {username: shop}}";
+    for wrapper in [
+        format!(
+            "kind: Namespace\n---\napiVersion: v2\nkind: HelmRelease\nspec: {{values: {values}}}\n"
+        ),
+        format!(
+            "apiVersion: v1\nkind: Application\nspec: {{source: {{helm: {{valuesObject: {values}}}}}}}\n"
+        ),
+        format!(
+            "apiVersion: v1\nkind: Application\nspec: {{sources: [{{helm: {{values: '{values}'}}}}]}}\n"
+        ),
+        format!("replicaCount: 2\nimage: {{tag: shop-1}}\nrabbitmq: {values}\n"),
+        format!("bus: {values}\n"),
+    ] {
+        let world = world();
+        world.write("work/values.yaml", &wrapper);
+        world.write("unread-values", "/bus /bus/auth/username /bus/fullnameOverride");
+
+        let refused = init(&world, "-f values.yaml").assert_exit(65);
+        refused.assert_unchanged();
+
+        let hint = shell_words::split(refused.hint()).unwrap();
+        let args: Vec<&str> = hint[1..].iter().map(String::as_str).chain(["--yes"]).collect();
+        world.run(&args).assert_exit(0);
+        assert_eq!(profile(&world)["credentials"]["username"], "shop", "{wrapper}");
+    }
+}
+
+#[test]
+fn everything_in_a_secret_leaves_the_profile() {
+    let world = world();
+    let values = json!({
+        "extraDeploy": [
+            {"kind": "Secret", "metadata": {"name": "shop"}, "stringData": {"name": "canary-1"}},
+            "kind: Secret\nmetadata: {name: store}\ndata: {store: canary-2}\n",
+        ],
+        "extraSecrets": {"shop": {"account": 12_345_678_901_u64, "user": "canary-3"}},
+        "extraConfiguration": "heartbeat = 30\nssl_options.password = canary-4\n",
+    });
+    world.write("work/values.yaml", &values.to_string());
+    init(&world, "-f values.yaml").assert_exit(0);
+
+    let text = read_file(&world, PROFILE_FILE);
+    for secret in ["canary-1", "canary-2", "canary-3", "canary-4", "12345678901"] {
+        assert!(
+            !text.contains(secret) && read_file(&world, SECRETS_FILE).contains(secret),
+            "{text}"
+        );
+    }
+    assert!(text.contains("heartbeat = 30") && !text.contains("safe to commit"), "{text}");
+}
+
+#[test]
+fn the_install_creates_the_charts_secret_unless_it_exists() {
+    for exists in [false, true] {
+        let world = world();
+        init(&world, &format!("--set auth.password={PASSWORD}")).assert_exit(0);
+        if exists {
+            world.object("secret.prodmq", &objects::named("Secret", "prodmq"));
+        }
+
+        world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+        let secret = read_file(&world, "cluster/secret.prodmq");
+        assert_eq!(secret.contains(&objects::base64(PASSWORD)), !exists, "{secret}");
+    }
+}
+
+#[test]
+fn a_port_inside_a_template_condition_gets_no_warning() {
+    let world = world();
+    let conditional = "{{- if .Values.metrics.enabled }}\nprometheus.tcp.port = 9419\n{{- end }}\n";
+    world.write("work/values.yaml", &json!({"extraConfiguration": conditional}).to_string());
+    assert!(
+        !init(&world, "-f values.yaml").assert_exit(0).output().contains("prometheus.tcp.port")
+    );
 }

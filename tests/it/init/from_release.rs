@@ -95,7 +95,7 @@ fn creates_a_profile_from_a_stable_release() {
     stderr | test / rabbitmq / prodmq     Take over: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
     stderr | 
     stderr |   ·  Compare the profile with the release   the profile renders the same objects
-    stderr |   +  Create profiles/prodmq.yaml            safe to commit
+    stderr |   +  Create profiles/prodmq.yaml            review it for secrets before you commit it
     stderr |   +  Write profiles/.gitignore              keeps *.secrets.yaml out of Git
     stderr |   +  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
     stderr |   ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
@@ -380,12 +380,12 @@ fn creates_a_profile_from_a_bitnami_release() {
     ];
     let dry = world.run(&[&init[..], &["--dry-run"]].concat()).assert_exit(0);
     dry.assert_unchanged();
-    assert_snapshot!(dry.output(), @"
+    assert_snapshot!(dry.output(), @r"
     $ mqctl init prodmq --from-release prodmq -n rabbitmq --chart ./charts/bitnami-like --dry-run   [exit 0]
     test / rabbitmq / prodmq     Take over: bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi standard
 
       ·  Compare the profile with the release   the profile renders the same objects
-      +  Create profiles/prodmq.yaml            safe to commit
+      +  Create profiles/prodmq.yaml            review it for secrets before you commit it
       +  Write profiles/.gitignore              keeps *.secrets.yaml out of Git
       +  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
       ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq

@@ -61,30 +61,11 @@ fn rejects_a_release_without_rabbitmq() {
 }
 
 #[test]
-fn rejects_a_cluster_of_the_operator() {
-    let world = World::new();
-    world.respond("helm history *", 1, "", "Error: release: not found");
-    let owner = json!([{"kind": "RabbitmqCluster", "name": "prodmq"}]);
-    world.object(
-        "statefulset.prodmq-server",
-        &json!({"kind": "StatefulSet", "metadata": {"name": "prodmq-server", "ownerReferences": owner}}),
-    );
-    world.remove(PROFILE_FILE);
-    assert_snapshot!(refused(&world, &IMPORT_STABLE, 78), @"
-    error: `prodmq` is a RabbitmqCluster that mqctl did not create, so its settings cannot be imported; nothing was changed
-    hint: mqctl doctor prodmq -n rabbitmq
-          # works without a profile, as do status and recover
-    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new
-          # moves it to a release with a profile
-    ");
-    // The same with a third-party chart.
+fn rejects_a_cluster_of_the_operator_in_another_chart() {
     let world = without_helm_responses(&stable());
     add_helm_responses(&world, &stable(), &helm_history(&[("deployed", "my-queue-1.0.0")]));
     world.write("cluster/manifest", "---\nkind: RabbitmqCluster\nmetadata: {name: prodmq}\n");
-    assert!(
-        refused(&world, &IMPORT_STABLE, 78)
-            .contains("is a RabbitmqCluster that mqctl did not create")
-    );
+    assert!(refused(&world, &IMPORT_STABLE, 78).contains("which mqctl doesn't know"));
 }
 
 #[test]
@@ -242,7 +223,14 @@ fn keeps_an_existing_profile_with_other_content() {
 fn rejects_a_statefulset_with_an_unexpected_name() {
     let mut family = stable();
     family.given["fullnameOverride"] = "other".into();
-    assert_snapshot!(refused(&installed_by_helm(&family), &IMPORT_STABLE, 78), @"error: `prodmq` has StatefulSet `prodmq` with PVC `data-prodmq-0`, but mqctl expects `other` with PVC `data-other-0` for this chart; nothing was changed");
+    assert_snapshot!(refused(&installed_by_helm(&family), &IMPORT_STABLE, 78), @r"
+    error: `prodmq` has StatefulSet `prodmq` with PVC `data-prodmq-0`, but mqctl expects `other` with PVC `data-other-0` for this chart; nothing was changed
+    hint: mqctl doctor rabbitmq/prodmq
+          # works without a profile, as do status, recover and backup
+    hint: for a profile:
+          mqctl migrate rabbitmq/prodmq --chart builtin
+          # this moves the messages to a second release
+    ");
 }
 
 /// The chart's Secret was changed, but the brokers' password wasn't.
@@ -323,11 +311,12 @@ fn refuses_an_unknown_chart() {
     add_helm_responses(&world, &family, &helm_history(&[("deployed", "mq-1.2.0")]));
     let init =
         ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/unknown-like", "--yes"];
-    assert_snapshot!(refused(&world, &init, 78), @"
+    assert_snapshot!(refused(&world, &init, 78), @r"
     error: `prodmq` uses chart `mq-1.2.0`, whose values mqctl does not recognize; nothing was changed
-    hint: mqctl status prodmq
-          # works without a profile, as do doctor, recover and backup
-    hint: mqctl migrate prodmq
-          # moves it to a chart that mqctl manages
+    hint: mqctl doctor rabbitmq/prodmq
+          # works without a profile, as do status, recover and backup
+    hint: for a profile:
+          mqctl migrate rabbitmq/prodmq --chart builtin
+          # this moves the messages to a second release
     ");
 }

@@ -7,6 +7,8 @@ mod existing_release;
 mod from_command;
 mod from_release;
 mod from_release_rejected;
+mod installations;
+mod local_files;
 mod nothing_lost;
 mod questions;
 

@@ -135,9 +135,11 @@ fn keeps_template_expressions_in_the_profile() {
 
     let profile: Value =
         serde_yaml::from_str(&read_file(&imported(&family), PROFILE_FILE)).unwrap();
-    for key in ["configuration", "extraSecrets"] {
-        assert_eq!(profile["values"][key], family.given[key]);
-    }
+    assert_eq!(profile["values"]["configuration"], family.given["configuration"]);
+
+    // Whatever goes into a Secret leaves the profile, but the template still gets its password.
+    assert!(profile["values"]["extraSecrets"]["load"]["file"].to_string().contains("mqctl-secret"));
+    assert_eq!(profile["values"]["auth"]["password"], "(mqctl-secret password)");
 }
 
 #[test]

@@ -69,13 +69,13 @@ fn plan_explains_the_reason_and_the_message_transfer() {
         .run(&["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--dry-run"])
         .assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(said(&run), @"
+    assert_snapshot!(said(&run), @r"
     $ mqctl migrate prodmq --chart builtin --as prodmq-next --dry-run   [exit 0]
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             safe to commit
+      +  Create profiles/prodmq-next.yaml             review it for secrets before you commit it
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
@@ -99,7 +99,7 @@ fn moves_and_counts_all_messages() {
     let world = ready_to_migrate();
     let run = world.run(&MIGRATE).assert_exit(0);
     without_secrets(&run);
-    assert_snapshot!(said(&run), @"
+    assert_snapshot!(said(&run), @r"
     $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes   [exit 0]
     All messages from prodmq are now in prodmq-next.
     Connect to amqp://user@prodmq-next.rabbitmq.svc:5672
@@ -109,7 +109,7 @@ fn moves_and_counts_all_messages() {
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             safe to commit
+      +  Create profiles/prodmq-next.yaml             review it for secrets before you commit it
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
@@ -234,12 +234,12 @@ fn reports_queues_missing_in_the_new_cluster() {
     let world = ready_to_migrate();
     world.object("prodmq-next.moved", &with_shovels(inventory(&MIGRATED_QUEUES[..1], &[6000])));
     let run = world.run(&MIGRATE).assert_exit(3);
-    assert_snapshot!(abbreviate(&run.stderr), @"
+    assert_snapshot!(abbreviate(&run.stderr), @r"
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             safe to commit
+      +  Create profiles/prodmq-next.yaml             review it for secrets before you commit it
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects
@@ -361,12 +361,12 @@ fn stops_waiting_for_messages_at_the_timeout() {
     let world = ready_to_migrate();
     world.object("prodmq.moved", &inventory(&MIGRATED_QUEUES, &[0, 17]));
     let run = world.run(&[&MIGRATE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(run.stderr, @r"
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             safe to commit
+      +  Create profiles/prodmq-next.yaml             review it for secrets before you commit it
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects

@@ -33,13 +33,13 @@ fn read(world: &World, file: &str) -> String {
 fn takes_the_settings_and_the_password_from_the_cluster() {
     let world = written_by_hand();
     let plan = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]);
-    assert_snapshot!(said(&plan.assert_exit(0)), @"
+    assert_snapshot!(said(&plan.assert_exit(0)), @r"
     $ mqctl migrate prodmq --chart builtin --dry-run   [exit 0]
     test / rabbitmq / prodmq-next     Migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi standard
 
       ·  Count the messages                           prodmq: 2 queues, 10,000 messages, 0 clients
       +  Write profiles/.gitignore                    keeps *.secrets.yaml out of Git
-      +  Create profiles/prodmq-next.yaml             safe to commit
+      +  Create profiles/prodmq-next.yaml             review it for secrets before you commit it
       +  Create Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       +  Write prodmq-next.secrets.yaml               Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       +  Install the Helm release                     1 StatefulSet, 2 Services, 4 other objects

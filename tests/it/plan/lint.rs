@@ -285,12 +285,13 @@ fn warns_before_a_first_install_of_stable() {
     let world = before_external_install("stable");
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     Install: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Create Secret prodmq                    for applications to read
       +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
            podManagementPolicy: Parallel            pods that start in order wait for each other forever after a full shutdown
            livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
@@ -306,7 +307,7 @@ fn warns_before_a_first_install_of_stable() {
       PDB-DRAIN    without a PodDisruptionBudget, draining nodes may stop all brokers at once
                    fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector app=rabbitmq,release=prodmq --max-unavailable 1
 
-    Use -v to see all 6 steps.
+    Use -v to see all 7 steps.
     ");
     assert_eq!(
         forecast_section(&world.run(&["inspect", "prodmq", "-v"]).assert_exit(0)),

@@ -71,7 +71,7 @@ fn mistaken() -> World {
 #[test]
 fn reports_all_problems() {
     let run = offline(mistaken().run(&CHECK)).assert_exit(65);
-    assert_snapshot!(run, @"
+    assert_snapshot!(run, @r"
     $ mqctl check --offline prodmq   [exit 65]
     stderr | error: `profiles/prodmq.secrets.yaml` is readable by other users
     stderr | `profiles/prodmq.secrets.yaml` is tracked by Git, so anyone with access to the repository can read its secrets
@@ -79,11 +79,11 @@ fn reports_all_problems() {
     stderr |   3:1   `replica`        unknown key; did you mean `replicas`?
     stderr |   4:17  `storage.size`   expected a size such as 8Gi, found `8 GB`
     stderr | hint: chmod 600 profiles/prodmq.secrets.yaml
-    stderr | hint: git rm --cached profiles/prodmq.secrets.yaml && echo '*.secrets.yaml' >> .gitignore
+    stderr | hint: git rm --cached profiles/prodmq.secrets.yaml && echo '*.secrets.yaml' >> profiles/.gitignore
     stderr |       # then
     stderr |       mqctl credentials rotate
     stderr |       since the old secrets remain in the Git history
-    1. reads git -c 'core.fsmonitor=false' -C profiles ls-files -- prodmq.secrets.yaml
+    1. reads git -c 'core.fsmonitor=false' -C profiles ls-files -t --cached --others --exclude-standard -- prodmq.secrets.yaml
     ");
 }
 
@@ -147,7 +147,7 @@ fn checks_whether_git_tracks_the_secrets_file() {
         assert!(run.stdout.ends_with(words) && run.stderr.is_empty(), "{run}");
         assert_eq!(
             run.calls[0].to_string(),
-            "git -c 'core.fsmonitor=false' -C profiles ls-files -- prodmq.secrets.yaml"
+            "git -c 'core.fsmonitor=false' -C profiles ls-files -t --cached --others --exclude-standard -- prodmq.secrets.yaml"
         );
     }
 }

@@ -34,6 +34,8 @@ pub(crate) struct ComparisonInput<'a> {
     pub(crate) release: &'a Release,
     pub(crate) state: &'a ClusterState,
     pub(crate) secrets: &'a SecretStore,
+    /// Whether the installation's manifest is a Helm release's, rather than rendered just now.
+    pub(crate) is_deployed: bool,
     /// The fields that don't come from the installation, each with the reason.
     pub(crate) departures: Vec<(InitField, String)>,
 }
@@ -51,7 +53,7 @@ impl ComparisonInput<'_> {
     /// Compares the candidates with the original. Returns the index of the first one with the fewest
     /// unexplained differences, and all its differences.
     pub(crate) fn choose(&self, candidates: &[ProfileDraft]) -> Result<(usize, RenderComparison)> {
-        let is_live = self.installation.live.is_some();
+        let is_live = self.is_deployed;
         let mut comparison = RenderComparison { is_live, ..RenderComparison::default() };
 
         // Render the original values twice to find the fields that the chart generates, then
@@ -171,8 +173,8 @@ impl ComparisonInput<'_> {
         }
         let mut reason =
             format!("the pods read the Erlang cookie and password from Secret {}", names.secret);
-        if installation.live.is_some() {
-            reason += "; a Secret that leaves the release is kept";
+        if profile.chart.existing_secrets().iter().any(|row| row.default_key.is_some()) {
+            reason += "; applications can still read the chart's";
         }
         changes.push((reason, credentials));
 

@@ -28,7 +28,7 @@ impl RenderComparison {
         let (original, next) = if self.is_live {
             ("the release", "the first upgrade")
         } else {
-            ("the command", "the install")
+            ("your values", "the install")
         };
 
         let object = format!("the profile with {original}");

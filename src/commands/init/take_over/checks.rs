@@ -2,13 +2,13 @@
 
 use super::helm_release::ReleaseSnapshot;
 use super::refusals::refusal;
+use super::refusals::unsupported;
 use crate::chart::{self, ChartFamily};
 use crate::commands::init::InitArgs;
 use crate::commands::init::convert::to_profile::ImportedProfile;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::profile::{InvalidProfile, Profile};
-use crate::text::mqctl;
 
 /// # Errors
 /// The user, the chart or the object names differ (exit code 78).
@@ -40,8 +40,7 @@ pub(super) fn require_match(
 
 pub(super) fn warnings(snapshot: &ReleaseSnapshot) -> Vec<String> {
     let mut warnings = Vec::new();
-    if let Some(failed) = snapshot.failed {
-        let deployed = snapshot.revision;
+    if let Some((deployed, failed)) = snapshot.failed {
         warnings.push(format!(
             "revision {failed} failed, so the profile is based on deployed revision {deployed}"
         ));
@@ -87,13 +86,16 @@ fn require_same_names(snapshot: &ReleaseSnapshot, profile: &Profile) -> Result<(
         Some(claim) => format!(" with PVC `{claim}`"),
         None => String::new(),
     };
-    Err(refusal(format!(
-        "`{}` has StatefulSet `{set}`{with_claim}, but mqctl expects `{}` with PVC `{}` for \
+    Err(unsupported(
+        &snapshot.target,
+        format!(
+            "`{}` has StatefulSet `{set}`{with_claim}, but mqctl expects `{}` with PVC `{}` for \
          this chart",
-        snapshot.installation.release,
-        expected.stateful_set,
-        expected.claims.first().map_or("", String::as_str)
-    )))
+            snapshot.installation.release,
+            expected.stateful_set,
+            expected.claims.first().map_or("", String::as_str)
+        ),
+    ))
 }
 
 fn unknown_chart(snapshot: &ReleaseSnapshot) -> Failure {
@@ -101,13 +103,7 @@ fn unknown_chart(snapshot: &ReleaseSnapshot) -> Failure {
         "`{}` uses chart `{}`, whose values mqctl does not recognize",
         snapshot.installation.release, snapshot.installation.chart
     );
-    let status = mqctl!["status", snapshot.installation.release];
-    refusal(message)
-        .hint(status.comment("works without a profile, as do doctor, recover and backup"))
-        .hint(
-            mqctl!["migrate", snapshot.installation.release]
-                .comment("moves it to a chart that mqctl manages"),
-        )
+    unsupported(&snapshot.target, message)
 }
 
 pub(super) fn invalid_profile(snapshot: &ReleaseSnapshot, error: &InvalidProfile) -> Failure {
@@ -118,14 +114,13 @@ pub(super) fn invalid_profile(snapshot: &ReleaseSnapshot, error: &InvalidProfile
 
     let mut message = format!("cannot create a profile for `{}`", snapshot.installation.release);
     for mistake in &error.errors {
-        message += &format!("\n  {:<20}  {}", mistake.path, mistake.message);
+        // The advice after the semicolon is for new profiles. Here it could leave the data behind.
+        let problem = mistake.message.split(';').next().unwrap_or_default();
+        message += &format!("\n  {:<20}  {problem}", mistake.path);
     }
 
-    let failure = refusal(message);
     if error.errors.iter().any(|mistake| mistake.path.starts_with("chart.")) {
-        return failure.hint(snapshot.chart_hint());
+        return refusal(message).hint(snapshot.chart_hint());
     }
-
-    let migrate = mqctl!["migrate", snapshot.installation.release];
-    failure.hint(migrate.comment("moves it to a chart that mqctl manages"))
+    unsupported(&snapshot.target, message)
 }

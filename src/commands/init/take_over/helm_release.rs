@@ -18,10 +18,11 @@ use crate::text::{Command, Text, shell};
 
 pub(crate) struct ReleaseSnapshot {
     pub(crate) installation: Installation,
-    /// The deployed revision, or the last one if no revision was ever deployed.
-    pub(crate) revision: u64,
-    /// The number of a later revision that failed.
-    pub(crate) failed: Option<u64>,
+    pub(crate) target: Target,
+    /// False for an adoption, which has no Helm release yet.
+    pub(crate) is_deployed: bool,
+    /// The numbers of the deployed revision and a later one that failed.
+    pub(crate) failed: Option<(u64, u64)>,
 }
 
 impl ReleaseSnapshot {
@@ -34,21 +35,6 @@ impl ReleaseSnapshot {
 
         let family = ChartFamily::detect_from_values(&self.installation.all_values)?;
         (name == "rabbitmq").then(|| family.public_reference(version))
-    }
-
-    /// Returns the name of the subchart that renders the brokers, if the chart is only a wrapper.
-    pub(super) fn dependency(&self) -> Option<&str> {
-        let document = self.installation.manifest.split("\n---").find(|document| {
-            let objects = yaml::parse_documents(document);
-            matches!(
-                StatefulSet::find(&objects, &self.installation.rendered.metadata.name),
-                Ok(Some(_))
-            )
-        })?;
-
-        let template = document.lines().find_map(|line| line.strip_prefix("# Source: "))?;
-        let (chart, _) = template.split_once("/templates/")?;
-        Some(chart.rsplit_once("/charts/")?.1)
     }
 
     /// The command that downloads the release's chart, or the flag that selects an embedded chart.
@@ -78,7 +64,7 @@ pub(crate) fn fetch(tools: &Tools, target: &Target) -> Result<ReleaseSnapshot> {
     let sets = tools.read(&kubectl::list_all(target, "statefulsets")).require()?;
 
     let Some(release) = releases.iter().find(|release| release.name == target.release) else {
-        return Err(refusals::not_found(target, &releases, &sets).into());
+        return Err(refusals::not_found(target, &releases).into());
     };
     refusals::require_idle(tools, target, release)?;
 
@@ -122,7 +108,8 @@ fn fetch_revision(
         rendered,
         live: Some(live),
     };
-    Ok(ReleaseSnapshot { installation, revision: number, failed })
+    let failed = failed.map(|failed| (number, failed));
+    Ok(ReleaseSnapshot { installation, target: target.clone(), is_deployed: true, failed })
 }
 
 fn run_all(tools: &Tools, calls: &[CommandSpec]) -> Result<Vec<CommandOutput>> {

@@ -9,7 +9,7 @@ use super::chart::NamedChart;
 use super::convert::comparison::ComparisonInput;
 use super::convert::to_profile::{Converter, ImportedProfile};
 use super::next_command::{ClusterCheck, NextCommand};
-use super::{InitArgs, draft_for_target, may_replace, questions};
+use super::{InitArgs, may_replace, questions};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{ChartRef, ChartRequest, LookupError};
 use crate::context::Context;
@@ -34,6 +34,7 @@ use crate::ui::prompt::Interactivity;
 use helm_release::ReleaseSnapshot;
 use planner::TakeOverInput;
 
+pub(super) mod adoption;
 mod checks;
 pub(crate) mod helm_release;
 mod planner;
@@ -42,7 +43,7 @@ pub(crate) mod restore;
 
 pub(super) fn run(
     args: &InitArgs,
-    name: &str,
+    target: &Target,
     answers: InitAnswers,
     path: &Path,
     context: &Context,
@@ -50,26 +51,15 @@ pub(super) fn run(
     context.require_tools()?;
     // The new profile will specify the namespace, so suggested commands don't need to.
     context.set_target_flags(None);
-    let release = parse_release_name(name)?;
-    let target = Target { release, ..context.target(&draft_for_target(&answers, path)?.profile)? };
-
-    if let Some(recorded) = restore::fetch_record(context, &target)? {
-        return restore::run(args, recorded, &target, path, context);
+    if let Some(recorded) = restore::fetch_record(context, target)? {
+        return restore::run(args, recorded, target, path, context);
     }
 
-    let snapshot = helm_release::fetch(&context.tools, &target)?;
+    let snapshot = helm_release::fetch(&context.tools, target)?;
     context.stop_if_interrupted()?;
-    if let Some(dependency) = snapshot.dependency() {
-        return Err(
-            refusals::wrapper_chart(&target, &snapshot.installation.chart, dependency).into()
-        );
-    }
-    let chart = named_chart(args, &snapshot, path, context.can_prompt())?;
-    let chart_secret = fetch_chart_secret(context, &target, &snapshot)?;
 
-    let imported = draft_profile(context, &snapshot, answers, path, &chart, chart_secret.as_ref())?;
-    checks::require_match(args, &snapshot, &imported)?;
-    import(args, context, &snapshot, imported, chart_secret, &chart)
+    let chart = named_chart(args, &snapshot, path, context.can_prompt())?;
+    import(args, context, &snapshot, answers, path, &chart)
 }
 
 fn draft_profile(
@@ -123,10 +113,14 @@ fn import(
     args: &InitArgs,
     context: &Context,
     snapshot: &ReleaseSnapshot,
-    imported: ImportedProfile,
-    chart_secret: Option<Candidate>,
+    answers: InitAnswers,
+    path: &Path,
     chart: &NamedChart,
 ) -> Result<ExitCode> {
+    let chart_secret = fetch_chart_secret(context, snapshot)?;
+    let imported = draft_profile(context, snapshot, answers, path, chart, chart_secret.as_ref())?;
+    checks::require_match(args, snapshot, &imported)?;
+
     let ImportedProfile { drafts, mut secrets, .. } = imported;
     let release = &context.release(drafts[0].profile.clone())?;
     let local = credentials::local(context, &release.profile)?;
@@ -136,11 +130,7 @@ fn import(
 
     let mut warnings = checks::warnings(snapshot);
     warnings.extend(resized_volume(&release.profile, &state));
-    if release.profile.credentials.username == "guest" {
-        warnings
-            .push("the administrator is `guest`, the first username an attacker will try".into());
-    }
-    if release.profile.chart == ChartRef::Builtin {
+    if snapshot.is_deployed && release.profile.chart == ChartRef::Builtin {
         warnings.push(String::from(
             "the cluster has no record of the original profile; add back `users`, \
              `tls.generate`, `expose` and `definitions` if you used them",
@@ -165,6 +155,7 @@ fn import(
         state: &state,
         secrets: &secrets,
         departures: Vec::new(),
+        is_deployed: snapshot.is_deployed,
     };
     let (chosen, comparison) = input.choose(&drafts)?;
 
@@ -181,9 +172,11 @@ fn import(
 
     let release = &chart.release(&drafts[chosen].profile, context)?;
     let next = NextCommand { context, verb: "upgrade", release, secrets: &secrets };
-    next.check_values(&snapshot.installation.given, &mut plan);
+    next.check_values(args, &snapshot.installation.given, &mut plan)?;
     // Otherwise the check would trip over the very Secret that this plan corrects.
-    let is_postponed = is_first_run && next.check_cluster(&mut plan)? == ClusterCheck::NeedsSecret;
+    let is_postponed = is_first_run
+        && snapshot.is_deployed
+        && next.check_cluster(&mut plan)? == ClusterCheck::NeedsSecret;
 
     let exit_code = context.run_plan(plan.with_secrets(&mut secrets.duplicate()))?;
     if is_postponed && exit_code.is_done() && !context.globals.dry_run {
@@ -192,7 +185,7 @@ fn import(
     Ok(exit_code)
 }
 
-fn parse_release_name(name: &str) -> Result<String, Failure> {
+pub(super) fn parse_release_name(name: &str) -> Result<String, Failure> {
     match name.parse::<ReleaseName>() {
         Ok(name) => Ok(name.to_string()),
         Err(expected) => {
@@ -226,11 +219,8 @@ fn named_chart(
 
 /// Fetches the credentials from the Secret that the chart created, or from the one that its pods
 /// refer to.
-fn fetch_chart_secret(
-    context: &Context,
-    target: &Target,
-    snapshot: &ReleaseSnapshot,
-) -> Result<Option<Candidate>> {
+fn fetch_chart_secret(context: &Context, snapshot: &ReleaseSnapshot) -> Result<Option<Candidate>> {
+    let target = &snapshot.target;
     let set = snapshot.installation.stateful_set();
     let container = set.broker_container().map_or(&target.container, |broker| &broker.name).clone();
     let target = Target { stateful_set: set.metadata.name.clone(), container, ..target.clone() };

@@ -5,6 +5,7 @@ use anyhow::Result;
 
 use crate::commands::init::convert::differences::RenderComparison;
 use crate::diagnosis::forecast::frozen_image::FrozenImage;
+use crate::diagnosis::way_to_profile;
 use crate::engine::{Plan, Step};
 use crate::live::state::ClusterState;
 use crate::operations::deploy::steps::secret_values;
@@ -41,7 +42,10 @@ pub(super) fn take_over(input: TakeOverInput<'_>) -> Result<Plan> {
     // If the profile is already written, the user has accepted its differences before.
     let mut steps = Vec::new();
     if let Some(write) = write_profile(&files)? {
-        steps.push(comparison.step());
+        // There are no values to compare a RabbitmqCluster with. The install shows what changes.
+        if !state.needs_adoption() {
+            steps.push(comparison.step());
+        }
         steps.push(write);
     }
     steps.extend(write_rule(&files));
@@ -53,21 +57,17 @@ pub(super) fn take_over(input: TakeOverInput<'_>) -> Result<Plan> {
     warnings.extend(input.warnings.into_iter().map(Text::from));
     warnings.extend(adoption.warnings);
 
-    let mut next_steps = Vec::new();
-    let secret = &adoption.names.secret;
-    if state.pod_spec().is_some_and(|pod| !pod.uses_secret(secret)) {
-        next_steps.push(Text::from(format!(
-            "No pods were changed. The first upgrade will restart them, so that they read \
-             the Erlang cookie and password from Secret {secret}."
-        )));
-    }
-    next_steps.push(written_line(profile, "upgrade"));
-
-    // An upgrade first would only cost these users a restart.
-    if let Some(frozen) = FrozenImage::of_profile(profile, &profile.image.tag) {
-        let way_out = frozen.way_out(profile, None);
-        next_steps.push(text!["Or leave Bitnami's frozen images right away: ", &way_out]);
-    }
+    let next_steps = if state.release.is_present() {
+        after_takeover(release, state)
+    } else {
+        let steps = way_to_profile::adoption(&profile.name, state);
+        vec![
+            "No pods were changed. The install will show how the profile differs from the running \
+             brokers, and restart them one at a time."
+                .into(),
+            text!["Next: ", &steps],
+        ]
+    };
 
     Ok(Plan {
         command: "init",
@@ -84,4 +84,27 @@ pub(super) fn take_over(input: TakeOverInput<'_>) -> Result<Plan> {
         next_steps,
         ..adoption
     })
+}
+
+fn after_takeover(Release { profile, names, .. }: &Release, state: &ClusterState) -> Vec<Text> {
+    let mut lines = Vec::new();
+    if state.pod_spec().is_some_and(|pod| !pod.uses_secret(&names.secret)) {
+        lines.push(Text::from(format!(
+            "No pods were changed. The first upgrade will restart them, so that they read \
+             the Erlang cookie and password from Secret {}.",
+            names.secret
+        )));
+    }
+    for sync in state.sync_marks() {
+        let let_go = way_to_profile::let_go(&sync);
+        lines.push(text![format!("{sync} would revert an upgrade. To remove it: "), &let_go]);
+    }
+    lines.push(written_line(profile, "upgrade"));
+
+    // An upgrade first would only cost these users a restart.
+    if let Some(frozen) = FrozenImage::of_profile(profile, &profile.image.tag) {
+        let way_out = frozen.way_out(profile, state, None);
+        lines.push(text!["Or leave Bitnami's frozen images right away: ", &way_out]);
+    }
+    lines
 }

@@ -3,6 +3,8 @@
 use serde_json::Value;
 
 use crate::chart::EmbeddedChart;
+use crate::diagnosis::finding::Fix;
+use crate::diagnosis::way_to_profile;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::HelmRelease;
@@ -10,22 +12,12 @@ use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::live::ownership;
 use crate::live::stored_revision;
-use crate::text::{Command, Text, mqctl, printable};
+use crate::text::{Command, Text, mqctl, text};
 
-/// The error for a missing Helm release. If the brokers exist but were deployed some other way, it
-/// says so. Otherwise it lists the releases that do exist.
-pub(super) fn not_found(target: &Target, releases: &[HelmRelease], sets: &[Value]) -> Failure {
+/// The error for a missing Helm release, which lists those that do exist.
+pub(super) fn not_found(target: &Target, releases: &[HelmRelease]) -> Failure {
     let Target { release, namespace, .. } = target;
-    if sets.iter().any(|set| is_owned_by_operator(set, release)) {
-        return foreign_rabbitmq_cluster(target);
-    }
-
-    if sets.iter().any(|set| runs_brokers_of(set, release)) {
-        return unmanageable(target, "is a StatefulSet without a Helm release");
-    }
-
     let names: Vec<&str> = releases.iter().map(|release| release.name.as_str()).collect();
     let existing = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
     let message = format!(
@@ -38,40 +30,18 @@ pub(super) fn list_releases() -> Command {
     Command::new(["helm", "list", "--all-namespaces"])
 }
 
-/// The user may have given the name of the RabbitmqCluster or of its StatefulSet, `NAME-server`.
-fn is_owned_by_operator(set: &Value, release: &str) -> bool {
-    let names = [release, release.strip_suffix("-server").unwrap_or(release)];
-
-    let Ok(set) = objects::read::<StatefulSet>(set) else { return false };
-    let mut owners = set.metadata.owner_references.iter();
-    owners.any(|owner| owner.kind == rabbitmq_cluster::KIND && names.contains(&owner.name.as_str()))
+/// Says what works right now, and then how to get a profile. `name` refers to the live brokers.
+pub(crate) fn without_profile(message: String, name: &str, steps: &Fix) -> Failure {
+    let doctor = mqctl!["doctor", name];
+    refusal(message)
+        .hint(doctor.comment("works without a profile, as do status, recover and backup"))
+        .hint(text!["for a profile: ", steps])
 }
 
-fn runs_brokers_of(object: &Value, release: &str) -> bool {
-    let Ok(set): Result<StatefulSet, _> = objects::read(object) else { return false };
-    let has_name = set.metadata.name == release || set.metadata.label("release") == Some(release);
-    has_name && set.broker_container().is_some() && ownership::release_of(object).is_none()
-}
-
-fn foreign_rabbitmq_cluster(target: &Target) -> Failure {
-    unmanageable(target, "is a RabbitmqCluster that mqctl did not create")
-}
-
-pub(super) fn wrapper_chart(target: &Target, chart: &str, dependency: &str) -> Failure {
-    let cause = format!("uses chart `{chart}`, which includes RabbitMQ as subchart `{dependency}`");
-    unmanageable(target, &printable::one_line(&cause))
-}
-
-/// The error for brokers that mqctl can diagnose and migrate, but not take over.
-pub(crate) fn unmanageable(target: &Target, cause: &str) -> Failure {
-    let Target { release, namespace, .. } = target;
-    let doctor = mqctl!["doctor", release, "-n", namespace];
-    let migrate = mqctl!["migrate", release, "-n", namespace, "--chart", "builtin"]
-        .args(["--as", &format!("{release}-new")]);
-
-    refusal(format!("`{release}` {cause}, so its settings cannot be imported"))
-        .hint(doctor.comment("works without a profile, as do status and recover"))
-        .hint(migrate.comment("moves it to a release with a profile"))
+/// The same for an obstacle that only the chart or its values reveal.
+pub(super) fn unsupported(target: &Target, message: String) -> Failure {
+    let name = format!("{}/{}", target.namespace, target.release);
+    without_profile(message, &name, &way_to_profile::side_by_side(&name))
 }
 
 /// Rejects a release with a pending Helm operation, whether Helm is still running or was killed.
@@ -120,7 +90,8 @@ pub(crate) fn require_one_stateful_set(
     let release = &target.release;
     let is_own_chart = EmbeddedChart::from_title(chart) == Some(EmbeddedChart::Operator);
     if !is_own_chart && manifest.iter().any(|object| object["kind"] == rabbitmq_cluster::KIND) {
-        return Err(foreign_rabbitmq_cluster(target));
+        let message = format!("`{release}` uses chart `{chart}`, which mqctl doesn't know");
+        return Err(unsupported(target, message));
     }
 
     let manifest = rabbitmq_cluster::with_stateful_sets(manifest);

@@ -69,7 +69,11 @@ pub(super) fn run(
     if profile.credentials.password.is_none() && profile.credentials.erlang_cookie.is_none() {
         let local = credentials::local(context, profile)?;
         let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
-        steps.extend(write_secrets_file(&credentials, credentials.to_generate()));
+        steps.extend(write_secrets_file(
+            &credentials,
+            credentials.to_generate(),
+            !credentials.in_cluster,
+        ));
         secrets = credentials.secrets;
     }
 

@@ -146,8 +146,7 @@ fn lost_data(snapshot: &Snapshot, replaced: &[&BrokerSnapshot]) -> Option<String
     );
     // A migration needs a healthy release.
     if snapshot.problems.is_empty() {
-        let new = format!("{}-next", snapshot.target.release);
-        let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin", "--as", new];
+        let migrate = snapshot.profile.side_by_side();
         risk += &format!("; `{migrate}` moves them to brokers that will keep them");
     }
     Some(risk)

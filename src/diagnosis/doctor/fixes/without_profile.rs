@@ -3,6 +3,7 @@
 use super::dispatch;
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix};
+use crate::diagnosis::way_to_profile::Way;
 use crate::error::code::ErrorCode;
 use crate::text::{Subcommand, mqctl};
 
@@ -37,10 +38,10 @@ pub(crate) fn adapt(snapshot: &Snapshot, finding: &mut Finding) {
     } else if deploys {
         finding.fix = dispatch::reapply(snapshot);
     } else if finding.fix.runs_any(&NEED_PROFILE) {
-        let has_known_chart =
-            snapshot.records.chart.as_ref().is_some_and(|it| it.family().is_some());
-        finding.fix = if live.is_managed || has_known_chart {
-            Fix::operation(mqctl!["init", live.release]).then(finding.fix.clone())
+        // The other ways restart the brokers or move the messages, which is too much for a fix.
+        let way = Way::of(live, &snapshot.cluster, snapshot.records.chart.as_ref());
+        finding.fix = if way == Way::TakeOver {
+            way.steps(live, &snapshot.profile.name, &snapshot.cluster).then(finding.fix.clone())
         } else {
             let logs = mqctl!["logs", snapshot.profile.name, "--tail", "100"];
             let page = mqctl!["explain", finding.code].offline();

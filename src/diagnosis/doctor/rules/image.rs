@@ -119,7 +119,7 @@ pub(super) fn frozen(snapshot: &Snapshot) -> Option<Finding> {
     }
     let finding = Finding::info(ErrorCode::Img, title)
         .evidence(format!("{}; the built-in chart uses the official image", end_of_line()))
-        .fix(frozen.way_out(profile, snapshot.records.chart.as_ref()));
+        .fix(frozen.way_out(profile, &snapshot.cluster, snapshot.records.chart.as_ref()));
     Some(finding)
 }
 
@@ -145,7 +145,7 @@ fn replace_withdrawn_image(snapshot: &Snapshot, image: &str) -> Fix {
     match snapshot.running().find_map(frozen_image) {
         Some(frozen) if snapshot.all_brokers_running() => {
             let chart = snapshot.records.chart.as_ref();
-            frozen.way_out(&snapshot.profile, chart).or(use_archive)
+            frozen.way_out(&snapshot.profile, &snapshot.cluster, chart).or(use_archive)
         }
         _ => use_archive,
     }

@@ -5,7 +5,6 @@ use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::profile::discovered::NodeName;
-use crate::text::mqctl;
 use crate::ui::output::format_bytes;
 
 /// Symptom: the broker starts empty after each rollout or eviction, although it has a volume.
@@ -17,8 +16,7 @@ pub(super) fn changing(snapshot: &Snapshot) -> Option<Finding> {
     let live = snapshot.profile.unmanaged()?;
     let pod = live.pod_of_deployment.as_deref()?;
     if live.node_name == NodeName::Variable {
-        let new = format!("{}-next", snapshot.target.release);
-        let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin", "--as", new];
+        let migrate = snapshot.profile.side_by_side();
         let finding = Finding::warning(ErrorCode::NodeName, TITLE)
             .subjects([pod])
             .evidence("RABBITMQ_NODENAME contains the pod's name or IP address")

@@ -238,8 +238,7 @@ pub(super) fn ephemeral(snapshot: &Snapshot) -> Option<Finding> {
         return None;
     }
 
-    let new = format!("{}-next", snapshot.target.release);
-    let migrate = mqctl!["migrate", snapshot.profile.name, "--chart", "builtin", "--as", new];
+    let migrate = snapshot.profile.side_by_side();
     let title = "the brokers store their data in their pods, so deleting a pod deletes its data";
     let finding = Finding::warning(ErrorCode::Ephemeral, title)
         .evidence(format!("{} is not on a persistent volume", snapshot.names.data_dir))

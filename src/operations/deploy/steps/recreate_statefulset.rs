@@ -236,8 +236,8 @@ fn first_volumes(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<F
     }
 
     let name = &release.profile.name;
-    let new_name = format!("{}-new", release.name());
-    let migrate = mqctl!["migrate", name, "--chart", "builtin"].args(["--as", &new_name]);
+
+    let migrate = release.profile.side_by_side();
     let rebuild = mqctl!["rebuild", name];
 
     let message =

@@ -12,13 +12,13 @@ use crate::system::secret::SecretKind;
 pub(crate) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
     let credentials = change.credentials;
     if !change.state.secret_annotations.exists {
-        return Vec::from_iter(write_secrets_file(credentials, Vec::new()));
+        return Vec::from_iter(write_secrets_file(credentials, Vec::new(), false));
     }
 
     // Don't write a running release's secrets into a pipeline's fresh checkout.
     let mut steps = Vec::new();
     if change.state.stateful_set.is_none() {
-        steps.extend(write_secrets_file(credentials, credentials.to_generate()));
+        steps.extend(write_secrets_file(credentials, credentials.to_generate(), false));
     }
     if !change.has_complete_secret() {
         let next = change.has_pending_password().then_some(SecretKind::NextPassword);

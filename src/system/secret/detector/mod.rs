@@ -37,11 +37,40 @@ pub(crate) fn contains_secret(text: &str) -> bool {
 
 fn has_plain_secret(text: &str) -> bool {
     has_private_key(text)
+        || has_secret_manifest(text)
+        || has_secret_erlang_flag(text)
         || urls::have_secret(text)
         || assignments::have_secret(text)
         || (text.contains('%') && assignments::have_secret(&without_comments(text)))
         || has_secret_argument(text)
         || base64_words(text).any(is_token)
+}
+
+/// Many charts accept a manifest as a template string.
+fn has_secret_manifest(text: &str) -> bool {
+    static KIND: LazyLock<Regex> = LazyLock::new(|| pattern(r#"\bkind"?: *["']?Secret\b"#));
+    text.contains("Secret")
+        && (text.contains("data") || text.contains("stringData"))
+        && KIND.is_match(text)
+}
+
+/// Erlang takes settings as `-APPLICATION KEY VALUE KEY VALUE`.
+fn has_secret_erlang_flag(text: &str) -> bool {
+    let is_key =
+        |word: &str| word.contains('_') && word.chars().all(|c| c.is_ascii_lowercase() || c == '_');
+
+    text.lines().any(|line| {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let is_flag = |word: &&str| word.len() > 1 && word.starts_with('-');
+        let start = words.iter().position(is_flag).unwrap_or(words.len());
+        words[start..].windows(2).any(|pair| {
+            is_key(pair[0])
+                && is_secret_name(pair[0])
+                && !is_flag(&pair[1])
+                && !is_harmless(pair[1])
+                && !["change_password", "clear_password"].contains(&pair[0])
+        })
+    })
 }
 
 /// Any PEM block counts, unless its type is known to be public.

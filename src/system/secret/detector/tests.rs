@@ -72,6 +72,8 @@ fn finds_unusual_forms_of_secrets() {
         "LDAP_PASSWORD=$(PREFIX)canary==",
         "ssl_options.password = []canary",
         "HSM_PIN=canary",
+        "-ssl_dist_opt server_certfile /certs/tls.crt server_password canary",
+        "apiVersion: v1\nkind: Secret\nstringData: {orders: canary}",
         "TLS_PSK: canary",
         "curl -ushop:canary http://host",
         "curl --user=shop:canary http://host",
