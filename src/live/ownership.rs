@@ -127,24 +127,23 @@ pub(crate) fn fetch_conflicts(
 
     let printed = serde_json::Deserializer::from_str(&reply.stdout).into_iter().flatten();
     let replaced: Vec<Value> = printed.flat_map(kubectl::objects_in).collect();
-    let current = rendered.iter().map(|object| {
-        let find =
-            |all: &[Value]| all.iter().find(|it| object_name(it) == object_name(object)).cloned();
-        as_manifest(find(&live), object.clone(), find(&replaced))
+    let current = rendered.into_iter().map(|object| {
+        let is_same = |other: &&Value| object_name(other) == object_name(&object);
+        let [live, replaced] = [&live, &replaced].map(|all| all.iter().find(is_same));
+        as_manifest(live, object, replaced)
     });
     Ok(Conflicts { all, desired, rejection, current: current.collect() })
 }
 
 /// Describes a live object as a chart would, without the defaults that the API server fills in.
 /// `replaced` is what the API server would make of the `rendered` object, so it shows which those are.
-fn as_manifest(live: Option<Value>, mut rendered: Value, replaced: Option<Value>) -> Value {
+fn as_manifest(live: Option<&Value>, mut rendered: Value, replaced: Option<&Value>) -> Value {
     // This may contain placeholders, which a rollback must never apply.
     if let Some(fields) = rendered.as_object_mut() {
         fields.remove("stringData");
     }
 
-    let mut manifest =
-        restate(live.as_ref(), Some(&rendered), replaced.as_ref()).unwrap_or_default();
+    let mut manifest = restate(live, Some(&rendered), replaced).unwrap_or_default();
     if let Some(fields) = manifest.as_object_mut() {
         // Helm would remove other programs' finalizers and annotations if they were part of it.
         fields.insert("metadata".to_owned(), rendered["metadata"].clone());

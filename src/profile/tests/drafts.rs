@@ -5,6 +5,7 @@ use std::path::Path;
 use proptest::prelude::*;
 use strum::VariantArray as _;
 
+use super::*;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft, difference};
 use crate::system::secret::placeholder::source_instead_of_setting;
 

@@ -104,7 +104,8 @@ fn subchart(world: &mut World) {
          printf 'apiVersion: v2\\nname: shop\\nversion: 1.0.0\\n' >shop/Chart.yaml",
         Family::Bitnami.chart(world)
     );
-    paste(world, &parent).expect(0);
+    let mut shell = std::process::Command::new("sh");
+    World::run(shell.args(["-c", &parent]).current_dir(world.work())).expect(0);
     world.helm(&["install", NAME, "./shop", "--create-namespace", "-f", "values.json"]).expect(0);
     until_ready(world);
     Broker::of(&world.namespace, "mq-0", PASSWORD).publish(Kind::Classic, MESSAGES);

@@ -159,6 +159,8 @@ fn a_rabbitmq_cluster_keeps_its_settings() {
     let run = world.run(&INIT).assert_exit(0);
     assert!(run.stdout.contains("mqctl install prodmq --adopt-objects"), "{run}");
 
+    assert!(run.stderr.contains("the install will remove `spec.tls.caSecretName`,"), "{run}");
+
     let profile: Value = serde_yaml::from_str(&read_file(&world, PROFILE_FILE)).unwrap();
     assert_eq!(profile["chart"]["ref"], "operator");
     assert_eq!(

@@ -1,6 +1,7 @@
 //! Drafts the profile for running brokers that have no Helm release. It works like a takeover, but
 //! the values come from the user or from a RabbitmqCluster.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Result;
@@ -17,7 +18,8 @@ use crate::error::exit_code::ExitCode;
 use crate::helm::value_flags::GivenValues;
 use crate::kube::objects;
 use crate::profile::draft::{InitAnswers, InitField};
-use crate::system::conf;
+use crate::system::{conf, yaml};
+use crate::ui::output;
 
 /// The fields of a RabbitmqCluster's spec, and the chart values that set them.
 const CLUSTER_FIELDS: [(&str, &str); 10] = [
@@ -31,6 +33,17 @@ const CLUSTER_FIELDS: [(&str, &str); 10] = [
     ("service.type", "service.type"),
     ("tls.secretName", "tls.existingSecret"),
     ("tolerations", "tolerations"),
+];
+
+/// The fields that the profile gets some other way, or that mqctl's chart has no use for.
+const ACCOUNTED_FOR: [&str; 7] = [
+    "delayStartSeconds",
+    "image",
+    "persistence",
+    "rabbitmq.additionalConfig",
+    "replicas",
+    "terminationGracePeriodSeconds",
+    "tls.disableNonTLSListeners",
 ];
 
 pub(crate) fn run(
@@ -54,7 +67,10 @@ pub(crate) fn run(
 
     let bare = chart.bare_release(&answers, path, context)?;
     let given = match cluster {
-        Some(cluster) => GivenValues::without_origins(values_of(&cluster.spec)),
+        Some(cluster) => {
+            warn_about_other_fields(&cluster.spec);
+            GivenValues::without_origins(values_of(&cluster.spec))
+        }
         None => wrapped_values::read(args, &bare, context)?,
     };
     let mut installation = original_command::render(context, &bare, given)?;
@@ -87,4 +103,24 @@ fn values_of(spec: &Value) -> Map<String, Value> {
     let lines = configuration.split_inclusive('\n').filter(|line| !sets_login(line));
     values.insert("configuration".to_owned(), lines.collect::<String>().into());
     values
+}
+
+fn warn_about_other_fields(spec: &Value) {
+    let known = CLUSTER_FIELDS.map(|(field, _)| field);
+    let is_known = |field: &str| known.contains(&field) || ACCOUNTED_FOR.contains(&field);
+
+    let mut others = BTreeSet::new();
+    for (path, value) in spec.as_object().into_iter().flat_map(|it| yaml::leaves("spec", it)) {
+        let path = &path[..path.len().min(3)];
+        if !chart::is_empty(&value) && !is_known(&path[1]) && !is_known(&path[1..].join(".")) {
+            others.insert(format!("`{}`", yaml::dotted(path)));
+        }
+    }
+
+    if !others.is_empty() {
+        output::print_warning(format!(
+            "the install will remove {}, unless you add the equivalent to the profile",
+            Vec::from_iter(others).join(", ")
+        ));
+    }
 }
