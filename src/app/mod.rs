@@ -12,12 +12,11 @@ use crate::commands::clients::ClientsCommand;
 use crate::commands::credentials::{self, CredentialsCommand};
 use crate::commands::definitions::DefinitionsCommand;
 use crate::commands::doctor::{self, bundle};
-use crate::commands::export::{self, chart};
 use crate::commands::queues::QueuesCommand;
 use crate::commands::recover::{self, force_boot};
 use crate::commands::{
-    abandon, backup, check, clients, connect, ctl, definitions, delete, explain, expose, history,
-    init, inspect, install, list, logs, migrate, plan, profile, queues, rebuild, restart, scale,
+    abandon, backup, check, clients, connect, ctl, definitions, delete, explain, export, expose,
+    history, init, inspect, install, list, logs, migrate, plan, queues, rebuild, restart, scale,
     start, status, stop, upgrade, version,
 };
 use crate::context::Context;
@@ -107,8 +106,6 @@ pub enum Command {
     Credentials(credentials::CredentialsArgs),
     Definitions(definitions::DefinitionsArgs),
     Queues(queues::QueuesArgs),
-    Profile(profile::ProfileArgs),
-    Chart(chart::ChartArgs),
     Export(export::ExportArgs),
     Explain(explain::ExplainArgs),
     Completions(completions::CompletionsArgs),
@@ -149,8 +146,6 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Credentials(args) => credentials::run(args, context),
         Command::Definitions(args) => definitions::run(args, context),
         Command::Queues(args) => queues::run(args, context),
-        Command::Profile(args) => Ok(profile::run(args)),
-        Command::Chart(args) => chart::run(args, context),
         Command::Export(args) => export::run(args, context),
         Command::Explain(args) => explain::run(args, context),
         Command::Completions(args) => completions::run(args),
@@ -242,11 +237,11 @@ const MAIN_COMMANDS: [(&str, &str); 9] = [
 /// The other commands get one line per group, so that the help fits on one screen.
 const OVERVIEW: [(&str, &[&str]); 6] = [
     ("Monitor", &["list", "logs", "queues", "clients", "history"]),
-    ("Configure", &["check", "plan", "inspect", "definitions", "credentials", "chart", "export"]),
+    ("Configure", &["check", "plan", "inspect", "definitions", "credentials", "export"]),
     ("Operate", &["connect", "scale", "restart", "stop", "start", "ctl"]),
     ("Move data", &["backup", "migrate"]),
     ("Troubleshoot", &["explain", "bundle", "abandon", "rebuild"]),
-    ("Set up mqctl", &["completions", "man", "profile", "version", "help"]),
+    ("Set up mqctl", &["completions", "man", "version", "help"]),
 ];
 
 /// Returns the full CLI definition, including every command's arguments and help.

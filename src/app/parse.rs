@@ -41,10 +41,7 @@ fn reword(error: clap::Error) -> clap::Error {
         | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
         | ErrorKind::MissingSubcommand => help::command().try_get_matches_from(args_os()).err(),
         ErrorKind::InvalidSubcommand => synonyms::suggest(&error),
-        ErrorKind::InvalidValue => synonyms::suggest_for_format(),
-        ErrorKind::UnknownArgument => {
-            synonyms::suggest_for_flag(&error).or_else(synonyms::suggest_for_format)
-        }
+        ErrorKind::UnknownArgument => synonyms::suggest_for_flag(&error),
         _ => None,
     };
     replacement.unwrap_or(error)

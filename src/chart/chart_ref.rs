@@ -1,17 +1,12 @@
 //! The chart that a profile uses, built-in or external.
 
-use schemars::JsonSchema;
-use serde::Serialize;
 use serde_json::Value;
 
 use super::families::hints::{BUILTIN_HINTS, HintValues};
 use super::families::table::{
     BUILTIN_SECRETS, BUILTIN_SHORTCUTS, ExistingSecret, Path, Reserved, ShortcutValues,
 };
-use super::{
-    BUILTIN_VERSION, ChartFamily, Contents, EmbeddedChart, ExternalChart, VALUES_DIGEST,
-    builtin_contents,
-};
+use super::{ChartFamily, Contents, ExternalChart, VALUES_DIGEST, builtin_contents};
 use crate::system::secret::SecretKind;
 
 /// The built-in chart's values that mqctl sets, and the profile field each one comes from.
@@ -123,44 +118,6 @@ impl ChartRef {
                 .map(|(path, field)| (path, field.field()))
                 .collect(),
             Self::Unknown => Vec::new(),
-        }
-    }
-}
-
-/// The chart in use.
-#[derive(Serialize, JsonSchema)]
-#[serde(untagged)]
-pub(crate) enum ChartIdentity<'a> {
-    /// A chart that comes with mqctl, or an exported copy of one.
-    Embedded {
-        r#ref: &'a str,
-        version: &'a str,
-        digest: String,
-    },
-    External {
-        r#ref: String,
-        name: &'a str,
-        version: &'a str,
-        dialect: &'a str,
-    },
-    Unknown,
-}
-
-impl<'a> ChartIdentity<'a> {
-    pub(crate) fn new(chart: &'a ChartRef, embedded: EmbeddedChart) -> Self {
-        match chart {
-            ChartRef::Builtin => Self::Embedded {
-                r#ref: embedded.reference(),
-                version: BUILTIN_VERSION,
-                digest: embedded.digest(),
-            },
-            ChartRef::External(chart) => Self::External {
-                r#ref: chart.location.name(),
-                name: &chart.name,
-                version: &chart.version,
-                dialect: chart.family.as_str(),
-            },
-            ChartRef::Unknown => Self::Unknown,
         }
     }
 }

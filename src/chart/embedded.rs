@@ -63,7 +63,7 @@ impl EmbeddedChart {
 
     /// The command that exports this chart to `charts/rabbitmq`.
     pub(crate) fn export_command(self) -> Command {
-        let export = mqctl!["chart", "export", "charts/rabbitmq"].offline();
+        let export = mqctl!["export", "chart", "charts/rabbitmq"].offline();
         match self {
             Self::Builtin => export,
             Self::Operator => export.args(["--operator"]),

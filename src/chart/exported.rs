@@ -1,4 +1,4 @@
-//! A copy of the built-in chart written by `mqctl chart export`, which the user may have modified.
+//! A copy of the built-in chart written by `mqctl export chart`, which the user may have modified.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -68,7 +68,7 @@ impl ExternalChart {
     pub(crate) fn key(&self, field: &str) -> Option<String> {
         self.profile_values()
             .into_iter()
-            .find(|(_, value)| value.derived_from().is_none() && value.field() == field)
+            .find(|(_, value)| !value.is_derived() && value.field() == field)
             .map(|(path, _)| path.join("."))
     }
 

@@ -119,6 +119,43 @@ impl ChartLookup<'_> {
     }
 }
 
+/// Returns the values.yaml of any chart, with its comments.
+pub(crate) fn values_yaml(
+    tools: &Tools,
+    location: &ChartLocation,
+    version: Option<&str>,
+) -> Result<String> {
+    let version = version.filter(|_| location.is_remote()).map(str::to_owned);
+    let request =
+        ChartRequest { location: location.clone(), version, declared: None, inferred: None };
+
+    show_values(tools, &request).map_err(|error| match error {
+        LookupError::Failed(error) => error,
+        LookupError::InvalidReference(reason) | LookupError::UnknownFamily(reason) => {
+            Failure::new(ErrorKind::Usage, format!("cannot read the chart: {reason}")).into()
+        }
+    })
+}
+
+fn show_values(tools: &Tools, request: &ChartRequest) -> Result<String, LookupError> {
+    match &request.location {
+        ChartLocation::Local(path) if request.location.is_packed() => require_readable(path)?,
+        // This refuses a values.yaml that links to some other file, which Helm would print.
+        ChartLocation::Local(path) => drop(describe(path).map_err(LookupError::InvalidReference)?),
+        ChartLocation::Remote(_) => {}
+    }
+    tools.require_installed(&Program::Helm)?;
+
+    let source =
+        ChartSource { reference: request.location.name(), version: request.version.clone() };
+    let reply = tools.run(&helm::show("values", &source))?;
+    if reply.success() {
+        Ok(reply.stdout.to_string())
+    } else {
+        Err(helm_error(tools, request, &reply))
+    }
+}
+
 /// Rejects unreadable files, because Helm would block forever on a pipe or device. A missing file
 /// is left for Helm to report.
 fn require_readable(path: &Path) -> Result<(), LookupError> {

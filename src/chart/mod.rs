@@ -3,7 +3,6 @@
 
 use crate::text::Text;
 
-pub(crate) use chart_ref::ChartIdentity;
 pub use chart_ref::ChartRef;
 pub use default_values::Contents;
 pub(crate) use default_values::{find, find_in, is_empty, set, set_in};

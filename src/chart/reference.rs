@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use super::version::Version;
 use super::{ChartFamily, ChartMetadata, split_title};
 use crate::system::dns_names::is_name_char;
+use crate::system::input_file;
 use crate::system::yaml::sanitize;
 
 /// The chart's name, which is the same for all known publishers.
@@ -65,6 +66,16 @@ impl ChartLocation {
             Some(advice) => format!("{mistake}; {advice}"),
             None => mistake,
         })
+    }
+
+    /// Adds the `./` that shell completion omits before a chart directory. Like Helm, this prefers
+    /// the directory to a repository with the same name.
+    pub(crate) fn complete_path(typed: &str) -> String {
+        let is_path = ["./", "../", "/"].iter().any(|prefix| typed.starts_with(prefix));
+        if !is_path && input_file::read_start(&Path::new(typed).join("Chart.yaml"), 1).is_ok() {
+            return format!("./{typed}");
+        }
+        typed.to_owned()
     }
 
     /// The reference for Helm's command line and for messages.

@@ -23,7 +23,6 @@ pub mod logs;
 pub mod migrate;
 pub mod options;
 pub(crate) mod plan;
-pub mod profile;
 pub(crate) mod queues;
 pub mod rebuild;
 pub mod recover;

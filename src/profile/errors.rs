@@ -52,7 +52,7 @@ impl InvalidProfile {
         } else if is_incomplete {
             "a complete profile needs only two lines: `format: 1` and `namespace: rabbitmq`".into()
         } else {
-            mqctl!["profile", "schema"].offline().comment("a JSON Schema for your editor")
+            mqctl!["export", "schema"].offline().comment("a JSON Schema for your editor")
         }
     }
 }

@@ -9,7 +9,6 @@ use strum::{EnumString, VariantNames};
 pub(crate) enum Subcommand {
     Abandon,
     Backup,
-    Chart,
     Credentials,
     Ctl,
     Definitions,
@@ -21,7 +20,6 @@ pub(crate) enum Subcommand {
     Install,
     Migrate,
     Plan,
-    Profile,
     Rebuild,
     Recover,
     Scale,

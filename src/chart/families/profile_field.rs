@@ -32,13 +32,8 @@ impl ProfileField {
         }
     }
 
-    /// What the value is derived from, or `None` if it's copied straight from a field.
-    pub(crate) const fn derived_from(self) -> Option<&'static str> {
-        match self {
-            Self::Registry | Self::AllowAnyImage => Some("image.repository"),
-            Self::Secret => Some("release"),
-            Self::SecretKey(_) => Some("mqctl's Secret"),
-            _ => None,
-        }
+    /// Whether the value is computed, instead of copied straight from a field.
+    pub(crate) const fn is_derived(self) -> bool {
+        matches!(self, Self::Registry | Self::AllowAnyImage | Self::Secret | Self::SecretKey(_))
     }
 }

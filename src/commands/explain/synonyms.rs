@@ -137,8 +137,8 @@ const SYNONYMS: &[Synonyms] = &[
     },
     Synonyms {
         words: "render template values",
-        command: "inspect NAME -v",
-        effect: "shows a profile's settings and objects",
+        command: "export NAME values",
+        effect: "prints the values that mqctl passes to Helm",
     },
     Synonyms {
         words: "render template gitops",
@@ -175,16 +175,6 @@ pub(crate) fn suggest(error: &clap::Error) -> Option<clap::Error> {
         message += &format!("hint: {hint}\n");
     }
     Some(clap::Error::raw(ErrorKind::InvalidSubcommand, message))
-}
-
-/// Returns a better error if the format in `export NAME FORMAT` is the name of a deployment tool.
-pub(crate) fn suggest_for_format() -> Option<clap::Error> {
-    let format = std::env::args_os().skip_while(|argument| argument != "export").nth(2)?;
-    let tool = ["argo", "argocd", "flux", "helmfile"].into_iter().find(|tool| format == *tool)?;
-
-    let hint = mqctl!["export", "NAME", "values"].offline().comment("see docs/gitops.md");
-    let message = format!("unknown format `{tool}`\nhint: {hint}\n");
-    Some(clap::Error::raw(ErrorKind::InvalidValue, message))
 }
 
 /// Returns a better error for a flag or chart that comes from a Helm command line.

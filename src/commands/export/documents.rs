@@ -10,9 +10,10 @@ use crate::system::yaml;
 
 impl Export<'_> {
     pub(super) fn to_yaml(&self) -> String {
-        let mut documents = match self.format {
-            ExportFormat::Values => vec![to_yaml(&self.values)],
-            ExportFormat::Manifests => self.manifests(),
+        let mut documents = if self.format == ExportFormat::Manifests {
+            self.manifests()
+        } else {
+            vec![to_yaml(&self.values)]
         };
         documents.extend(self.external_service().as_ref().map(to_yaml));
 

@@ -15,7 +15,6 @@ use crate::error::{ErrorKind, Failure};
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::{Image, Profile, Release, relative_to_profile};
 use crate::rabbitmq::versions::{OLDEST_TESTED, Series};
-use crate::system::input_file;
 use crate::system::process::Program;
 use crate::ui::prompt::Interactivity;
 
@@ -32,14 +31,8 @@ pub(super) struct NamedChart {
 }
 
 impl NamedChart {
-    pub(super) fn new(mut typed: String, profile: &Path) -> Self {
-        // Shell completion omits the `./` before a chart directory. Like Helm, prefer the directory
-        // to a repository with the same name.
-        let is_path = ["./", "../", "/"].iter().any(|prefix| typed.starts_with(prefix));
-        if !is_path && input_file::read_start(&Path::new(&typed).join("Chart.yaml"), 1).is_ok() {
-            typed.insert_str(0, "./");
-        }
-
+    pub(super) fn new(typed: &str, profile: &Path) -> Self {
+        let typed = ChartLocation::complete_path(typed);
         let reference = relative_to_profile(profile, &typed);
         let from_here = (reference != typed).then(|| ChartLocation::Local(typed.into()));
         Self { reference, from_here }
@@ -90,7 +83,7 @@ impl NewChart {
             return Ok((Self { location, metadata: ChartMetadata::default() }, answers));
         }
 
-        let location = NamedChart::new(typed.to_owned(), profile);
+        let location = NamedChart::new(typed, profile);
         let source = match &location.from_here {
             Some(source) => source.clone(),
             None => ChartLocation::read(&location.reference).map_err(|reason| invalid(&reason))?,

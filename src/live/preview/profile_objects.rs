@@ -6,14 +6,12 @@ use serde_json::Value;
 use super::render::render_chart;
 use crate::chart::ChartRef;
 use crate::context::Context;
-use crate::error::{ErrorKind, Failure};
-use crate::helm::{self, hooks};
+use crate::helm::hooks;
 use crate::kube::{kubectl, objects};
 use crate::live::state::ClusterState;
-use crate::profile::{Profile, Release};
+use crate::profile::Release;
 use crate::system::process::Program;
 use crate::system::yaml;
-use crate::text::{Command, mqctl};
 
 /// The objects of the release, and where mqctl got them from.
 pub(crate) enum ObjectSource {
@@ -52,17 +50,4 @@ pub(crate) fn render_objects(
     let mut rendered = yaml::parse_documents(&reply.stdout);
     rendered.retain(|object| objects::annotation(object, hooks::ANNOTATION) != Some("test"));
     Ok(ObjectSource::ByHelm(rendered))
-}
-
-pub(crate) fn refusal(reason: &str, profile: &Profile) -> Failure {
-    let show_values = match &profile.chart {
-        ChartRef::Builtin | ChartRef::Unknown => mqctl!["chart", "values"].offline(),
-        ChartRef::External(chart) => {
-            Command::new(["helm"]).args(helm::show("values", &chart.source()).args)
-        }
-    };
-
-    let text = format!("{}: the chart rejected these settings: {reason}", profile.path.display());
-    Failure::new(ErrorKind::InvalidProfile, text)
-        .hint(show_values.comment("lists the available `values`"))
 }

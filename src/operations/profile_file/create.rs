@@ -126,9 +126,13 @@ fn already_exists(files: &ProfileFiles<'_>) -> Failure {
         _ => (format!("`{path}` already exists and is invalid"), "shows its errors"),
     };
 
+    let mut show = mqctl!["export", profile.name, "profile"].offline();
+    if profile_args(profile) != [profile.name.as_str()] {
+        show = show.args(profile_args(profile));
+    }
     Failure::before_changes(ErrorKind::Usage, message)
         .hint("add --replace to overwrite it")
-        .hint(mqctl!["inspect"].args(profile_args(profile)).offline().comment(comment))
+        .hint(show.comment(comment))
 }
 
 /// Adds the rule for secrets files to `.gitignore`, unless it's already there.

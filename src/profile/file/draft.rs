@@ -288,7 +288,7 @@ impl InitAnswers {
         };
         let mut text = format!(
             "# Profile for the RabbitMQ cluster `{name}`.{advice}\n\
-             # See `mqctl help profile` for more settings, or `mqctl profile schema` for all.\n\n"
+             # See `mqctl help profile` for more settings, or `mqctl export schema` for all.\n\n"
         );
         let examples = self.examples();
         for Line { code, comment } in template.lines {

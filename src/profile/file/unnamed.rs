@@ -59,10 +59,7 @@ fn missing_name(reason: &str) -> Failure {
 
 /// `command` can be several words, such as `credentials show`.
 fn with_name(command: &str, name: &str) -> Command {
-    let needs_no_cluster = matches!(
-        Subcommand::of(command),
-        Some(Subcommand::Chart | Subcommand::Inspect | Subcommand::Profile)
-    );
+    let needs_no_cluster = Subcommand::of(command) == Some(Subcommand::Inspect);
     let command = Command::mqctl(command.split(' ')).args([name]);
     if needs_no_cluster { command.offline() } else { command }
 }

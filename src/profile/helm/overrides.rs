@@ -45,13 +45,13 @@ impl Override {
 
 /// One row per value, such as `podManagementPolicy: Parallel`. The reason goes on an override's
 /// first row.
-pub(crate) fn table(overrides: &[Override]) -> Table {
+pub(crate) fn in_lines(overrides: &[Override]) -> Vec<String> {
     let mut rows = Vec::new();
     for entry in overrides {
         let mut why = entry.why.to_owned();
         let settings = entry.settings();
 
-        // A probe's command is too long for a row. `mqctl inspect` prints all values in full.
+        // A probe's command is too long for a row. `mqctl export NAME values` prints it.
         if settings.iter().any(|(_, value)| value.is_array()) {
             rows.push([entry.path.join("."), why]);
             continue;
@@ -62,12 +62,7 @@ pub(crate) fn table(overrides: &[Override]) -> Table {
             rows.push([format!("{path}: {value}"), mem::take(&mut why)]);
         }
     }
-    Table::new(rows)
-}
-
-/// The rows of [`table`], for use as step notes.
-pub(crate) fn in_lines(overrides: &[Override]) -> Vec<String> {
-    Page::from(table(overrides)).to_string().lines().map(str::to_owned).collect()
+    Page::from(Table::new(rows)).to_string().lines().map(str::to_owned).collect()
 }
 
 impl Profile {

@@ -34,7 +34,7 @@ fn explains_how_to_begin_with_an_empty_file() {
         assert_eq!(hint(text), begin, "{text:?}");
     }
     for text in ["format: 2\nnamespace: a\n", "a: b: c\n"] {
-        assert!(hint(text).starts_with("mqctl profile schema "), "{text:?}");
+        assert!(hint(text).starts_with("mqctl export schema "), "{text:?}");
     }
 }
 

@@ -93,7 +93,7 @@ fn create_certificate(world: &World, addresses: &[String]) {
 
 fn helm_alone() {
     let world = World::new("helm alone", Helm::Three, KHEPRI, 1);
-    world.mqctl(&["chart", "export", "chart"]).expect(0);
+    world.mqctl(&["export", "chart", "chart"]).expect(0);
     shell(&world, "kubectl label ns $NS pod-security.kubernetes.io/enforce=restricted");
     store_password(&world, "correct-horse");
     world.namespace.kubectl(&["create", "configmap", "variables", "--from-literal=SECOND=envFrom"]);
@@ -160,7 +160,7 @@ fn queue_type() {
     world.install();
     assert_eq!(declare_untyped(&world, credentials.password()), "quorum");
 
-    world.mqctl(&["chart", "export", "chart"]).expect(0);
+    world.mqctl(&["export", "chart", "chart"]).expect(0);
     world
         .helm(&["upgrade", NAME, "chart", "--reuse-values", "--set", "initialQueueType=", "--wait"])
         .expect(0);

@@ -40,7 +40,7 @@ fn alerts(world: &mut World) {
     let plugins = ["rabbitmq_shovel_prometheus", "rabbitmq_federation_prometheus"];
     world.set_field("/plugins", json!(plugins));
     world.install();
-    world.mqctl(&["chart", "export", "chart"]).expect(0);
+    world.mqctl(&["export", "chart", "chart"]).expect(0);
 
     for command in BROKEN_LINKS {
         world.namespace.shell("mq-0", &format!("rabbitmqctl {command}"));

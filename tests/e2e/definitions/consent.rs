@@ -24,7 +24,7 @@ pub(super) fn tests() -> Vec<Test> {
 }
 
 fn hooks_are_named(world: &mut World) {
-    world.mqctl(&["chart", "export", "chart"]).expect(0);
+    world.mqctl(&["export", "chart", "chart"]).expect(0);
     world.set_field("/chart", json!({"ref": "../chart"}));
     let image = format!("{}:{}", image(), world.profile["image"]["tag"].as_str().expect("a tag"));
     let job = json!({

@@ -28,7 +28,7 @@ fn tour(world: &World) {
     world.link_mqctl();
     let context = world.namespace.kubectl(&["config", "current-context"]);
     for stop in stops() {
-        if stop.command.starts_with("mqctl inspect") {
+        if stop.command.starts_with("mqctl export prodmq profile") {
             take_image_of_suite(world);
         }
         let (seen, code) = stop.at_terminal(shell(world, &stop.command), TIMEOUT);

@@ -17,7 +17,7 @@ fn way_forward(world: &mut World) {
     add_images(&["3.8.19", "3.9.9"]);
     let password = with_messages(world);
 
-    for command in ["inspect", "status", "doctor", "plan"] {
+    for command in ["status", "doctor", "plan"] {
         world.mqctl(&[command, NAME]).expect(0);
     }
     world.mqctl(&["expose", NAME, "--type", "NodePort", "--yes"]).expect(0);

@@ -93,7 +93,7 @@ fn with_flux(world: &World) {
 /// its placeholders filled in.
 fn prepare(world: &World, controller: &Controller, example: &str) -> String {
     world.mqctl(&WITHOUT_CHART).expect(0);
-    world.mqctl(&["chart", "export", "charts/rabbitmq"]).expect(0);
+    world.mqctl(&["export", "chart", "charts/rabbitmq"]).expect(0);
     let values = world.mqctl(&["export", NAME, "values"]).expect(0).stdout;
     fs::write(world.work().join("values.yaml"), values).unwrap();
 

@@ -142,7 +142,7 @@ fn assert_as_installed(world: &World, export: &str) {
 
 fn helmfile(world: &mut World) {
     world.set_field("/values/podAnnotations", json!({"no-template": "{{ .Name }}"}));
-    world.mqctl(&["chart", "export", "charts/rabbitmq"]).expect(0);
+    world.mqctl(&["export", "chart", "charts/rabbitmq"]).expect(0);
     world.mqctl(&WITHOUT_CHART).expect(0);
     let values = export(world, "values", &[]);
     let example = Page::read("examples/helmfile.yaml")
@@ -183,7 +183,7 @@ fn families(world: &mut World) {
             "{applied:#}"
         );
     }
-    world.mqctl(&["chart", "export", "profiles/chart"]).expect(0);
+    world.mqctl(&["export", "chart", "profiles/chart"]).expect(0);
     let secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: token}\nstringData: {token: {{ randAlpha 20 }} }\n";
     std::fs::write(world.work().join("profiles/chart/templates/token.yaml"), secret).unwrap();
     world.set_field("/chart", json!({"ref": "./chart"}));

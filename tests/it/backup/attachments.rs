@@ -148,7 +148,7 @@ fn a_restore_replaces_no_object_and_creates_only_what_the_profile_refers_to() {
 fn a_chart_comes_from_the_backup_only_with_approval() {
     let settings = "chart: {ref: ../mq}\n";
     let production = production(settings);
-    production.run(&["chart", "export", "mq"]).assert_exit(0);
+    production.run(&["export", "chart", "mq"]).assert_exit(0);
     let world = after_disaster(settings, &attachments_of(&production, &CREATE));
 
     let refusal = restore(&world, &[]).assert_exit(64);

@@ -1,4 +1,4 @@
-//! `mqctl chart export` writes the embedded chart unchanged, and overwrites nothing.
+//! `mqctl export chart` writes the embedded chart unchanged, and overwrites nothing.
 
 use std::path::{Path, PathBuf};
 
@@ -28,7 +28,7 @@ fn originals() -> Vec<(PathBuf, Vec<u8>)> {
 #[test]
 fn exports_the_chart_of_the_repository() {
     let world = World::new();
-    let run = world.run(&["chart", "export", "charts/mq"]).assert_exit(0);
+    let run = world.run(&["export", "chart", "charts/mq"]).assert_exit(0);
     assert!(run.calls.is_empty() && run.stderr.is_empty(), "{run}");
     let originals = originals();
     assert_eq!(run.wrote.len(), originals.len(), "{run}");
@@ -44,7 +44,7 @@ fn exports_the_chart_of_the_repository() {
 fn accepts_an_empty_folder() {
     let world = World::new();
     std::fs::create_dir(world.path("work/mq")).unwrap();
-    world.run(&["chart", "export", "mq/"]).assert_exit(0);
+    world.run(&["export", "chart", "mq/"]).assert_exit(0);
     assert!(
         world.path("work/mq/.helmignore").is_file()
             && world.path("work/mq/templates/statefulset.yaml").is_file()
@@ -54,12 +54,12 @@ fn accepts_an_empty_folder() {
 #[test]
 fn never_overwrites_files() {
     let world = World::new();
-    world.run(&["chart", "export", "mq"]).assert_exit(0);
+    world.run(&["export", "chart", "mq"]).assert_exit(0);
     world.write("work/mq/values.yaml", "mine: true\n");
-    let again = world.run(&["chart", "export", "mq"]).assert_exit(64);
+    let again = world.run(&["export", "chart", "mq"]).assert_exit(64);
     again.assert_unchanged();
     assert_snapshot!(again.output(), @"
-    $ mqctl chart export mq   [exit 64]
+    $ mqctl export chart mq   [exit 64]
     error: `mq` is not empty; nothing was written
     hint: specify a new directory
     ");
@@ -68,7 +68,7 @@ fn never_overwrites_files() {
         (".", "is not empty"),
         ("new/..", "does not end in a directory name"),
     ] {
-        let run = world.run(&["chart", "export", dir]).assert_exit(64);
+        let run = world.run(&["export", "chart", dir]).assert_exit(64);
         run.assert_unchanged();
         assert!(run.stderr.contains(why), "{run}");
     }
@@ -76,14 +76,14 @@ fn never_overwrites_files() {
 
 #[test]
 fn dry_run_writes_nothing() {
-    let run = World::new().run(&["chart", "export", "mq", "--dry-run"]).assert_exit(0);
+    let run = World::new().run(&["export", "chart", "mq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     assert!(run.stdout.starts_with("Would write chart 1.1.0 to mq ("), "{run}");
 }
 
 #[test]
 fn prints_the_report_as_json() {
-    let answer = World::new().run(&["chart", "export", "mq", "-o", "json"]).assert_exit(0).json();
+    let answer = World::new().run(&["export", "chart", "mq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(
         (&answer["kind"], &answer["path"], &answer["version"]),
         (&"ChartExport".into(), &"mq".into(), &"1.1.0".into())
@@ -95,7 +95,7 @@ fn prints_the_report_as_json() {
 
 #[test]
 fn rejects_a_parent_that_is_not_a_folder() {
-    let run = World::new().run(&["chart", "export", "profiles/prodmq.yaml/mq"]).assert_exit(64);
+    let run = World::new().run(&["export", "chart", "profiles/prodmq.yaml/mq"]).assert_exit(64);
     run.assert_unchanged();
     assert!(run.stderr.contains("profiles/prodmq.yaml/mq` is not a directory"), "{run}");
 }
@@ -103,7 +103,7 @@ fn rejects_a_parent_that_is_not_a_folder() {
 #[test]
 fn installs_an_exported_chart_and_keeps_its_changes() {
     let world = World::with_secrets();
-    world.run(&["chart", "export", "profiles/mq"]).assert_exit(0);
+    world.run(&["export", "chart", "profiles/mq"]).assert_exit(0);
     let profile = format!("{PROFILE}chart: {{ref: ./mq}}\nplugins: [rabbitmq_mqtt]\n");
     world.profile("prodmq", &profile);
     let install = || world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
@@ -113,7 +113,7 @@ fn installs_an_exported_chart_and_keeps_its_changes() {
 
     world.write("work/profiles/mq/templates/mine.yaml", "kind: ConfigMap\n");
     assert!(install().changing_verbs().contains(&"upgrade"));
-    world.run(&["inspect", "prodmq"]).assert_exit(0);
+    world.run(&["export", "prodmq", "profile"]).assert_exit(0);
     assert!(world.path("work/profiles/mq/templates/mine.yaml").is_file());
 
     world.profile("prodmq", &format!("{profile}values: {{mine: 1}}\n"));

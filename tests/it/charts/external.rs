@@ -11,18 +11,9 @@ use crate::fixtures::cluster::stateful_set_with_policy;
 use crate::fixtures::commands::RECOVER_AUTO;
 use crate::fixtures::outages::deadlock_on_chart;
 use crate::harness::abbreviations::abbreviate;
-use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
 const ORDERED: &str = ", podManagementPolicy: OrderedReady";
-
-fn without_files(run: &Transcript) -> String {
-    run.to_string()
-        .lines()
-        .filter(|line| !line.starts_with("wrote "))
-        .collect::<Vec<_>>()
-        .join("\n")
-}
 
 /// Returns the values that an install passes to Helm.
 fn values_of(chart: &str) -> String {
@@ -64,89 +55,53 @@ fn finds_objects_by_the_label_of_stable() {
 fn shows_how_a_profile_maps_to_another_chart() {
     let world = World::new();
     use_external_chart(&world, "bitnami", "");
-    world.respond("helm template *", 1, "", "Error: not here");
-    let run = world.run(&["inspect", "prodmq"]).assert_exit(65);
-    assert_snapshot!(abbreviate(&without_files(&run)), @r#"
-    $ mqctl inspect prodmq   [exit 65]
-    stdout | test / rabbitmq / prodmq     profiles/prodmq.yaml · bitnami rabbitmq-16.0.16
-    stdout | 
-    stdout | field                     value                            from
-    stdout | chart.ref                 profiles/../charts/bitnami-like  line 3
-    stdout | image.repository          rabbitmq                         line 4
-    stdout | image.tag                 4.3.8-management                 line 4
-    stdout | replicas                  3                                default
-    stdout | storage.class             (cluster default)                default
-    stdout | storage.size              8Gi                              default
-    stdout | credentials.username      user                             default
-    stdout | credentials.password      -                                Secret, or generated
-    stdout | credentials.erlangCookie  -                                Secret, or generated
-    stdout | values.fullnameOverride   prodmq                           line 5
-    stdout | 
-    stdout | Risks weren't checked: `helm template` rejected the values
-    stdout | Use -v to see all settings, chart overrides, objects and risks.
-    stderr | error: profiles/prodmq.yaml: the chart rejected these settings: `helm template`: not here
-    stderr | hint: helm show values profiles/../charts/bitnami-like
-    stderr |       # lists the available `values`
-    1. reads helm template prodmq profiles/../charts/bitnami-like --values - HELM_TARGET
-      < {
-      <   "auth": {
-      <     "existingErlangSecret": "prodmq-mqctl-credentials",
-      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
-      <     "username": "user"
-      <   },
-      <   "customLivenessProbe": {
-      <     "exec": {
-      <       "command": [
-      <         "rabbitmq-diagnostics",
-      <         "-q",
-      <         "ping"
-      <       ]
-      <     },
-      <     "failureThreshold": 6,
-      <     "initialDelaySeconds": 120,
-      <     "periodSeconds": 30,
-      <     "timeoutSeconds": 20
-      <   },
-      <   "customReadinessProbe": {
-      <     "exec": {
-      <       "command": [
-      <         "sh",
-      <         "-c",
-      <         "! pgrep -f '^/bin/bash /opt/bitnami/scripts/rabbitmq/entrypoint.sh' && rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"
-      <       ]
-      <     },
-      <     "initialDelaySeconds": 10,
-      <     "periodSeconds": 30,
-      <     "timeoutSeconds": 20
-      <   },
-      <   "fullnameOverride": "prodmq",
-      <   "global": {
-      <     "security": {
-      <       "allowInsecureImages": true
-      <     }
-      <   },
-      <   "image": {
-      <     "registry": "docker.io",
-      <     "repository": "library/rabbitmq",
-      <     "tag": "4.3.8-management"
-      <   },
-      <   "persistence": {
-      <     "size": "8Gi"
-      <   },
-      <   "podManagementPolicy": "Parallel",
-      <   "replicaCount": 3,
-      <   "resources": {
-      <     "limits": {
-      <       "ephemeral-storage": "2Gi",
-      <       "memory": "1Gi"
-      <     },
-      <     "requests": {
-      <       "cpu": "250m",
-      <       "ephemeral-storage": "50Mi",
-      <       "memory": "1Gi"
-      <     }
-      <   }
-      < }
+    let run = world.run(&["export", "prodmq", "values", "--offline"]).assert_exit(0);
+    assert_snapshot!(run.stdout, @r#"
+    # Exported by mqctl from profile prodmq, for chart rabbitmq 16.0.16.
+    # Deploy it as release prodmq in namespace rabbitmq. The brokers need Secret prodmq-mqctl-credentials.
+    auth:
+      existingErlangSecret: prodmq-mqctl-credentials
+      existingPasswordSecret: prodmq-mqctl-credentials
+      username: user
+    customLivenessProbe:
+      exec:
+        command:
+        - rabbitmq-diagnostics
+        - -q
+        - ping
+      failureThreshold: 6
+      initialDelaySeconds: 120
+      periodSeconds: 30
+      timeoutSeconds: 20
+    customReadinessProbe:
+      exec:
+        command:
+        - sh
+        - -c
+        - "! pgrep -f '^/bin/bash /opt/bitnami/scripts/rabbitmq/entrypoint.sh' && rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"
+      initialDelaySeconds: 10
+      periodSeconds: 30
+      timeoutSeconds: 20
+    fullnameOverride: prodmq
+    global:
+      security:
+        allowInsecureImages: true
+    image:
+      registry: docker.io
+      repository: library/rabbitmq
+      tag: 4.3.8-management
+    persistence:
+      size: 8Gi
+    podManagementPolicy: Parallel
+    replicaCount: 3
+    resources:
+      limits:
+        ephemeral-storage: 2Gi
+        memory: 1Gi
+      requests:
+        cpu: 250m
+        ephemeral-storage: 50Mi
+        memory: 1Gi
     "#);
 }
 

@@ -1,4 +1,4 @@
-//! How `plan` and `inspect` correct external charts' defaults, and other differences between chart
+//! How `plan` corrects external charts' defaults, and other differences between chart
 //! families: names, claims and force boot support.
 
 use insta::assert_snapshot;
@@ -79,44 +79,6 @@ fn does_not_correct_values_of_the_profile() {
         "{run}"
     );
     assert!(run.stdout.contains("k8sPeerDiscoveryPlugin.enabled: true"), "{run}");
-}
-
-#[test]
-fn inspect_names_corrected_chart_defaults() {
-    let world = World::new();
-    use_external_chart(&world, "groundhog2k", "");
-    let run = world.run(&["inspect", "prodmq", "-v"]).assert_exit(0);
-    let told = run.stdout.lines().skip_while(|line| !line.starts_with("image.registry"));
-    let told: Vec<&str> = told.take_while(|line| !line.starts_with("Objects")).collect();
-    assert_snapshot!(told.join("\n"), @"
-    image.registry                          docker.io                          derived from image.repository   values
-    authentication.existingSecret           prodmq-mqctl-credentials           derived from release            values
-    authentication.user.secretKey           username                           derived from mqctl's Secret     values
-    authentication.password.secretKey       password                           derived from mqctl's Secret     values
-    authentication.erlangCookie.secretKey   erlang-cookie                      derived from mqctl's Secret     values
-    podManagementPolicy                     Parallel                           mqctl (see below)               values
-    k8sPeerDiscoveryPlugin.enabled          true                               mqctl (see below)               values
-    startupProbe.failureThreshold           75                                 mqctl (see below)               values
-    terminationGracePeriodSeconds           120                                mqctl (see below)               values
-
-    profile   profiles/prodmq.yaml
-    chart     groundhog2k rabbitmq-2.3.6
-    image     rabbitmq:4.3.8-management
-
-    Chart defaults that mqctl overrides, unless you set them in `values:`
-    podManagementPolicy: Parallel          pods that start in order wait for each other forever after a full shutdown
-    k8sPeerDiscoveryPlugin.enabled: true   without it, the brokers won't form a cluster
-    startupProbe.failureThreshold: 75      a broker may wait 300 s for its peers, which is all the default probe allows
-    terminationGracePeriodSeconds: 120     a stopping broker waits for its queues to be replicated, and the default is only 50 s
-    ");
-    let fields = world.run(&["inspect", "prodmq", "-o", "json"]).json()["fields"].clone();
-    let field = |path: &str| {
-        fields.as_array().unwrap().iter().find(|field| field["path"] == path).unwrap().clone()
-    };
-    let from = &field("startupProbe.failureThreshold")["from"];
-    assert_eq!(from["kind"], "correction");
-    assert!(from["message"].as_str().unwrap().contains("300 s"), "{from}");
-    assert_eq!(field("credentials.username")["passedAs"], json!({"kind": "secret"}));
 }
 
 /// Installed the way plain Helm would, with a chart from this family and ordered pods.

@@ -68,7 +68,7 @@ fn says_what_the_export_lacks() {
       mqctl install prodmq --without-chart
       # before you deploy, and to renew it
     Not included: the built-in chart; export it with this version of mqctl
-      mqctl chart export charts/rabbitmq
+      mqctl export chart charts/rabbitmq
     Not included: Service prodmq-external for clients outside the cluster
       mqctl install prodmq --without-chart
       # after you deploy
@@ -143,7 +143,7 @@ fn warns_about_a_version_step() {
 #[test]
 fn suggests_values_instead_of_a_format_for_each_tool() {
     let world = World::new();
-    for line in [arguments("helmfile", &[]), arguments("flux", &["--chart-path", "charts/mq"])] {
+    for line in [arguments("helmfile", &[]), arguments("flux", &[])] {
         let run = world.run(&line).assert_exit(64);
         assert!(run.stderr.contains("hint: mqctl export NAME values"), "{run}");
     }

@@ -6,6 +6,7 @@ mod export;
 mod external;
 mod families;
 mod gitops;
+mod inspect;
 mod operator;
 mod ordered_start;
 mod own_labels;

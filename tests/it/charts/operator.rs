@@ -300,7 +300,7 @@ fn migrate_needs_the_operator() {
 #[test]
 fn names_the_chart_that_an_export_needs() {
     let run = operator_release().run(&["export", "prodmq", "values", "--offline"]).assert_exit(0);
-    assert!(run.stderr.contains("mqctl chart export charts/rabbitmq --operator"), "{run}");
+    assert!(run.stderr.contains("mqctl export chart charts/rabbitmq --operator"), "{run}");
 }
 
 #[test]

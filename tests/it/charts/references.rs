@@ -331,37 +331,6 @@ fn asks_for_an_unclear_chart_family_at_a_terminal() {
 }
 
 #[test]
-fn inspect_marks_values_that_need_the_chart() {
-    let world = with("ref: bitnami/rabbitmq, version: 16.0.16", World::new());
-    let run = world.run(&["inspect", "prodmq", "-v"]).assert_exit(0);
-    assert!(
-        run.calls.iter().all(|call| call.verb() != "template"),
-        "no render without a chart: {run}"
-    );
-    let page: Vec<&str> = run
-        .stdout
-        .lines()
-        .filter(|line| line.contains("chart.") || line.starts_with("Objects"))
-        .collect();
-    assert_snapshot!(page.join("\n"), @"
-    chart.ref                                  bitnami/rabbitmq                   line 3                          chart
-    chart.version                              16.0.16                            line 3                          --version
-    chart.dialect                              bitnami                            derived from chart              not passed
-    Objects from mqctl's built-in list (could not fetch chart `bitnami/rabbitmq` 16.0.16: helm: repo bitnami not found)
-    ");
-    let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
-    let run = world.run(&["inspect", "prodmq"]).assert_exit(69);
-    assert!(run.stderr.contains("repo acme not found"), "{run}");
-    has(&world, "16.0.16", BITNAMI);
-    let run = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0);
-    let page: Value = run.json();
-    assert_eq!(
-        (&page["chart"]["ref"], &page["rendered"]),
-        (&Value::from("acme/rabbitmq"), &Value::from(true))
-    );
-}
-
-#[test]
 fn check_names_a_missing_repository() {
     let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
     let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(69);

@@ -11,7 +11,7 @@ use crate::harness::world::World;
 
 /// Returns whether the command only has subcommands.
 fn is_group(path: &[String]) -> bool {
-    ["credentials", "definitions", "profile", "chart"].iter().any(|group| path == [*group])
+    ["credentials", "definitions"].iter().any(|group| path == [*group])
 }
 
 #[test]

@@ -131,7 +131,7 @@ fn the_main_screens_fit_in_80_by_24() {
     for (world, command) in [
         (&new, "--help"),
         (&new, "init prodmq --yes"),
-        (&new, "inspect prodmq"),
+        (&new, "export prodmq profile"),
         (&new, "install prodmq --yes"),
         (&new, "delete prodmq --yes"),
         // The progress lines may push the top of the plan off the screen, once it's confirmed.

@@ -270,7 +270,7 @@ fn rejects_mistakes_in_the_section() {
       3:18  `tls.generate`       conflicts with `tls.secret`; keep only one of them
       3:42  `tls.names.0`        expected a lowercase hostname such as mq.example.com, or an IP address
       3:62  `tls.betweenNodes`   expected true or false, found `1`
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     ");
 }

@@ -8,7 +8,7 @@ use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 /// The lifecycle commands that use secrets, including both an empty and a non-empty plan.
 const LIFE: [&[&str]; 10] = [
-    &["inspect", "prodmq"],
+    &["export", "prodmq", "profile"],
     &["plan", "prodmq"],
     &["install", "prodmq", "--yes"],
     &["install", "prodmq"],

@@ -166,7 +166,7 @@ fn never_prints_a_hash_of_the_password() {
     let short = format!("{}…", &hash[..4]);
     let world = World::installed();
 
-    for command in [&SHOW[..], &["inspect", "prodmq", "-v"]] {
+    for command in [&SHOW[..], &["export", "prodmq", "profile"]] {
         for output in ["text", "json"] {
             let run = world.run(&[command, &["-o", output]].concat()).assert_exit(0);
             let text = run.output();

@@ -294,7 +294,7 @@ fn reports_all_mistakes_of_users() {
      10:46  `users.3.password.secret`      unknown key; valid keys: name, key
      10:69  `users.3.permissions`          expected a list, found a string
      11:3   `users.4`                      expected a mapping with name, password, binding, permissions, tags
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     ");
 }

@@ -153,34 +153,6 @@ fn quotes_the_reason_of_the_broker_and_retries_the_import() {
     );
 }
 
-#[test]
-fn inspect_shows_definitions_and_exposed_ports() {
-    let world = world();
-    world.profile(
-        "prodmq",
-        &format!("{PROFILE}definitions: shop.json\nexpose: {{ip: 10.0.0.9, sourceRanges: [10.0.0.0/8]}}\n"),
-    );
-    let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
-    let fields = page["fields"].as_array().unwrap();
-    let passed = |path: &str| {
-        fields
-            .iter()
-            .find(|f| f["path"] == path)
-            .map(|f| (f["value"].to_string(), f["passedAs"]["kind"].to_string()))
-    };
-    let as_service = |value: &str| Some((value.to_owned(), r#""service""#.to_owned()));
-    assert_eq!(
-        passed("definitions"),
-        Some((r#""profiles/shop.json""#.to_owned(), r#""broker""#.to_owned()))
-    );
-    assert_eq!(passed("expose.type"), as_service(r#""LoadBalancer""#));
-    assert_eq!(passed("expose.ports"), as_service(r#"["amqp"]"#));
-    assert_eq!(passed("expose.ip"), as_service(r#""10.0.0.9""#));
-    assert_eq!(passed("expose.sourceRanges"), as_service(r#"["10.0.0.0/8"]"#));
-    let outside = |o: &Value| o["name"] == "prodmq-external" && o["createdBy"] == "mqctl";
-    assert!(page["objects"].as_array().unwrap().iter().any(outside), "{page:#}");
-}
-
 /// Returns an export of a busy broker, with cluster identity and exclusive queues.
 fn export_of_a_busy_broker() -> String {
     let queue = |name: &str, durable: bool, more: &Value| {

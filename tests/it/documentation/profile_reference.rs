@@ -12,7 +12,7 @@ const FILE: &str = "docs/reference/profile.md";
 const TABLE: &str = "| field | type | default | example | description |\n|---|---|---|---|---|";
 const INTRODUCTION: &str = "# Profile
 
-<!-- Generated from `mqctl profile schema`: MQCTL_UPDATE_DOCS=1 cargo test --test it reference -->
+<!-- Generated from `mqctl export schema`: MQCTL_UPDATE_DOCS=1 cargo test --test it reference -->
 
 This page lists every profile field. To get started, see [Write a profile](../write-a-profile.md).
 Write sizes as `8Gi`, `500Mi` or `1.5Ti`, and durations as `90s`, `10m` or `1h30m`.
@@ -70,7 +70,7 @@ fn rows(mapping: &Value, prefix: &str) -> Vec<String> {
 
 #[test]
 fn page_matches_the_schema() {
-    let run = World::new().run(&["profile", "schema"]).assert_exit(0);
+    let run = World::new().run(&["export", "schema"]).assert_exit(0);
     assert!(run.calls.is_empty(), "{run}");
     let schema = run.json();
     assert_eq!(schema["$schema"], "https://json-schema.org/draft/2020-12/schema");

@@ -85,7 +85,7 @@ fn reports_a_missing_kubeconfig() {
     let in_a_pod =
         world.run_with(("KUBERNETES_SERVICE_HOST", "10.0.0.1"), &["plan", "prodmq"]).assert_exit(0);
     assert!(in_a_pod.stdout.starts_with("in-cluster / rabbitmq / prodmq"), "{in_a_pod}");
-    world.run(&["inspect", "prodmq"]).assert_exit(0);
+    world.run(&["export", "prodmq", "profile"]).assert_exit(0);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn rejects_old_versions_of_helm_and_kubectl() {
 fn removes_leftovers_of_a_killed_chart_export() {
     let world = World::new();
     std::fs::create_dir_all(world.path("work/.mq.mqctl-new-4194305/templates")).unwrap();
-    let run: Transcript = world.run(&["chart", "export", "mq"]).assert_exit(0);
+    let run: Transcript = world.run(&["export", "chart", "mq"]).assert_exit(0);
     assert!(
         !world.path("work/.mq.mqctl-new-4194305").exists()
             && world.path("work/mq/Chart.yaml").exists(),

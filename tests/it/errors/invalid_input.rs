@@ -84,7 +84,7 @@ fn rejects_yaml_anchors_tags_and_other_formats() {
       4:11  `storage.<<`   merge keys are not supported; write the keys out
       5:13  `values.a`     tags (`!name`) are not supported
       7:1   `replicas`     duplicate key on lines 6 and 7; keep one
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     ");
 }

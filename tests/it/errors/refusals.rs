@@ -404,7 +404,7 @@ fn rejects_contradicting_arguments() {
         (&["install", "prodmq", "bitnami/rabbitmq"], "unexpected argument after NAME"),
         (&["init", "prodmq", "bitnami/rabbitmq"], "hint: put --chart before the chart"),
         (&["init", "prodmq", "--create-namespace"], "hint: leave it out"),
-        (&["get", "values"], "mqctl inspect NAME -v"),
+        (&["get", "values"], "mqctl export NAME values"),
         (&["install", "prodmq", "--set", "a=b"], "under `values:` in profiles/NAME.yaml"),
         (&["upgrade", "prodmq", "--values", "values.yaml"], "hint: mqctl help profile"),
         (&["init", "prodmq", "--password=secret"], "`--password`\nhint: export RABBITMQ_PASSWORD"),

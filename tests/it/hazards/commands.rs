@@ -69,8 +69,7 @@ pub(super) const SWITCH: &str = "migrate prodmq --chart builtin";
 pub(super) const SIDE_BY_SIDE: &str = "migrate prodmq --chart builtin --as prodmq-next";
 
 /// These never look at a release, have no profile yet, or run until Ctrl-C.
-const LEFT_OUT: [&str; 9] =
-    ["chart", "completions", "connect", "explain", "help", "init", "man", "profile", "version"];
+const LEFT_OUT: [&str; 7] = ["completions", "connect", "explain", "help", "init", "man", "version"];
 
 const READS: [&str; 14] = [
     "backup list",

@@ -57,7 +57,7 @@ fn asks_git_whether_the_secrets_file_is_ignored() {
 #[test]
 fn refuses_a_chart_with_a_link_that_leaves_it() {
     let world = World::with_secrets();
-    world.run(&["chart", "export", "profiles/chart"]).assert_exit(0);
+    world.run(&["export", "chart", "profiles/chart"]).assert_exit(0);
     world.profile("prodmq", &format!("{PROFILE}chart: {{ref: ./chart}}\n"));
 
     symlink("../values.yaml", world.path("work/profiles/chart/files/inside")).unwrap();

@@ -65,7 +65,7 @@ fn creates_a_profile_from_flags() {
     "#);
     assert_snapshot!(read_file(&world, PROFILE_FILE), @"
     # Profile for the RabbitMQ cluster `prodmq`. It's safe to commit.
-    # See `mqctl help profile` for more settings, or `mqctl profile schema` for all.
+    # See `mqctl help profile` for more settings, or `mqctl export schema` for all.
 
     format: 1                            # file format version
     namespace: rabbitmq                  # created if it doesn't exist
@@ -182,7 +182,7 @@ fn keeps_an_existing_profile_with_other_content() {
     -values:
     -  erlangArguments: +S 1:1
     hint: add --replace to overwrite it
-    hint: mqctl inspect prodmq
+    hint: mqctl export prodmq profile
           # shows its settings
     ");
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
@@ -266,7 +266,7 @@ fn does_not_print_an_invalid_profile() {
     $ mqctl init prodmq --yes   [exit 64]
     error: `profiles/prodmq.yaml` already exists and is invalid; nothing was changed
     hint: add --replace to overwrite it
-    hint: mqctl inspect prodmq
+    hint: mqctl export prodmq profile
           # shows its errors
     ");
     let run = world.run(&["init", "prodmq", "--yes", "--replace", "-vv"]).assert_exit(0);

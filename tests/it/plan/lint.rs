@@ -1,4 +1,4 @@
-//! The risks that `plan` and `inspect` find in rendered charts. Each test changes one thing in the
+//! The risks that `plan` finds in rendered charts. Each test changes one thing in the
 //! manifests.
 
 use insta::assert_snapshot;
@@ -8,7 +8,6 @@ use mqctl::error::code::ErrorCode;
 use mqctl::kube::target::Target;
 use serde_json::{Value, json};
 
-use crate::fixtures::assertions::forecast_section;
 use crate::fixtures::charts::{
     before_external_install, external_release, rendered_manifest, rendered_revision,
     use_external_chart,
@@ -56,11 +55,6 @@ pub fn broker(set: &mut Value) -> &mut Value {
 #[test]
 fn built_in_chart_has_no_risks() {
     assert_eq!(told("builtin", "/var/lib/rabbitmq/mnesia", &objects("builtin")), []);
-    let world = World::new();
-    world.respond("helm template *", 0, &rendered_manifest("builtin"), "");
-    let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
-    assert_eq!((&page["rendered"], &page["forecast"]), (&json!(true), &json!([])));
-    assert!(!world.run(&["inspect", "prodmq"]).assert_exit(0).stdout.contains("Risks"));
 }
 
 #[test]
@@ -309,10 +303,6 @@ fn warns_before_a_first_install_of_stable() {
 
     Use -v to see all 7 steps.
     ");
-    assert_eq!(
-        forecast_section(&world.run(&["inspect", "prodmq", "-v"]).assert_exit(0)),
-        forecast_section(&run)
-    );
 }
 
 #[test]
@@ -454,8 +444,6 @@ fn prints_risks_of_bitnami_as_json() {
       }
     ]
     "#);
-    let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
-    assert_eq!(page["forecast"], plan["forecast"]);
 }
 
 #[test]
@@ -489,16 +477,14 @@ fn warns_about_the_number_of_brokers_once() {
     let two = rendered_manifest("builtin").replace("\n  replicas: 3", "\n  replicas: 2");
     world.respond("helm template *", 0, &two, "");
     world.object("next", &json!({"manifest": two}));
-    for verb in ["plan", "inspect"] {
-        let run = world.run(&[verb, "prodmq"]).assert_exit(0);
-        assert!(run.stdout.contains("TWO-NODES") && !run.stdout.contains("warning"), "{run}");
-        let json = world.run(&[verb, "prodmq", "-o", "json"]).assert_exit(0).json();
-        assert_eq!(
-            (&json["forecast"][0]["code"], &json["warnings"]),
-            (&json!("TWO-NODES"), &json!([])),
-            "{json:#}"
-        );
-    }
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert!(run.stdout.contains("TWO-NODES") && !run.stdout.contains("warning"), "{run}");
+    let json = world.run(&["plan", "prodmq", "-o", "json"]).assert_exit(0).json();
+    assert_eq!(
+        (&json["forecast"][0]["code"], &json["warnings"]),
+        (&json!("TWO-NODES"), &json!([])),
+        "{json:#}"
+    );
 }
 
 #[test]

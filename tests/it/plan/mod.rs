@@ -3,7 +3,6 @@
 mod admission;
 mod drift;
 mod drift_brokers;
-mod inspect;
 mod layout;
 mod lint;
 mod lint_secrets;

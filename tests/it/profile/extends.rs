@@ -13,22 +13,21 @@ fn with(base: &str, own: &str) -> World {
     world
 }
 
-fn field(world: &World, path: &str) -> Value {
-    let inspection = world.run(&["inspect", "-o", "json"]).assert_exit(0).json();
-    inspection["fields"].as_array().unwrap().iter().find(|it| it["path"] == path).unwrap().clone()
+fn resolved(world: &World) -> Value {
+    let run = world.run(&["export", "prodmq", "profile"]).assert_exit(0);
+    serde_yaml::from_str(&run.stdout).unwrap()
 }
 
 #[test]
-fn inspect_shows_the_file_of_each_value_of_the_page() {
+fn merges_the_files_in_the_documentation() {
     let page = Page::read("docs/write-a-profile.md");
     let files: Vec<&str> = page.blocks("text").collect();
     let world = with(files[0], files[1]);
 
-    assert_eq!(
-        field(&world, "namespace")["from"],
-        json!({"kind": "base", "file": "_base.yaml", "line": 2})
-    );
-    assert_eq!(field(&world, "storage.size")["value"], "50Gi");
+    let profile = resolved(&world);
+    assert_eq!(profile["plugins"], json!(["rabbitmq_shovel"]));
+    assert_eq!(profile["storage"]["size"], "50Gi");
+    assert_eq!(profile.get("extends"), None);
 }
 
 #[test]
@@ -44,9 +43,9 @@ fn inherits_neither_target_nor_credentials_nor_a_removed_key() {
     let own = "extends: _base.yaml\nreplicas: null\ncontext: null\ncredentials: null\n";
     let world = with(&base, own);
 
-    let values = ["release", "context", "credentials.username", "replicas"]
-        .map(|path| field(&world, path)["value"].take());
-    assert_eq!(json!(values), json!(["prodmq", "test", "user", 3]));
+    let profile = resolved(&world);
+    let values = ["release", "context", "credentials", "replicas"].map(|key| &profile[key]);
+    assert_eq!(json!(values), json!(["prodmq", null, {"username": "user"}, 3]));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Profiles, and how mqctl checks them without a cluster.
 
+mod export;
 mod extends;
 mod placeholders;
 mod shortcuts;

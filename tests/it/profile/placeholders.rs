@@ -27,7 +27,7 @@ fn rejects_unresolved_references_in_the_profile() {
       5:13  `credentials.username`   mqctl doesn't expand references or variables here; use a literal name (only secrets can have a source, as in `password: {command: [vals, get, REFERENCE]}`)
       6:13  `credentials.password`   mqctl doesn't expand references or variables here; use `password: {command: [op, read, REFERENCE]}`
       7:24  `credentials.erlangCookie.file`   mqctl doesn't expand references or variables here; use `erlangCookie: {command: [vault, kv, get, -field=KEY, PATH]}`
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     ");
     let accepted = "format: 1\nnamespace: rabbitmq\ncredentials: {password: {command: [/bin/sh, -c, 'echo ${HOME}']}}\n";

@@ -74,7 +74,7 @@ fn names_the_values_for_an_unsupported_shortcut() {
     error: profiles/prodmq.yaml has 2 errors
       4:1   `version`   mqctl doesn't know this chart's image tags; set `image.repository` and `image.tag` instead, or switch to the official image with `mqctl migrate`
       5:1   `tls`       not supported for this chart; under `values:`, add `auth: {tls: {enabled: true, existingSecret: NAME}}`
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     ");
 }
@@ -89,7 +89,7 @@ fn rejects_a_setting_in_two_places() {
       9:3   `values.resources`       also set by `resources` on line 3; keep only one of them
      10:3   `values.extraPlugins`    also set by `plugins` on line 4; keep only one of them
      11:3   `values.configuration`   also set by `configuration` on line 5; keep only one of them
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     ");
 }
@@ -122,7 +122,7 @@ configuration: |
       9:3   `configuration`             `default_pass`: the password comes from the profile's `credentials`; remove this setting
      10:3   `configuration`             a profile must not contain secrets; use `ssl_options.password = $(NAME)` and add `{name: NAME, valueFrom: {secretKeyRef: {name: SECRET, key: KEY}}}` to `values.extraEnv`
      11:3   `configuration`             `listeners.tcp`: the chart's Services and readiness probe use port 5672; set `plainListeners: false` under `tls` instead
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     ");
 }
@@ -149,7 +149,7 @@ fn leads_from_guessed_keys_to_the_right_ones() {
       6:1   `config`          unknown key; try `configuration: "KEY = VALUE"`
       7:1   `nodeSelector`    unknown key; chart values go under `values:`
       8:13  `resources.cpu`   unknown key; try `resources: {requests: {cpu: 500m}}`
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     "#);
     assert_snapshot!(errors("values: {tls: {enabled: true}, resources: {limit: {}}, memory: 2Gi}\n"), @"
@@ -157,7 +157,7 @@ fn leads_from_guessed_keys_to_the_right_ones() {
       3:16  `values.tls.enabled`       unknown key; try `tls: {secret: NAME}` at the top level of the profile
       3:44  `values.resources.limit`   unknown key; did you mean `resources.limits`?
       3:56  `values.memory`            unknown key; try `resources: {limits: {memory: 2Gi}}` at the top level of the profile
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     ");
 }
@@ -165,17 +165,6 @@ fn leads_from_guessed_keys_to_the_right_ones() {
 #[test]
 fn warns_if_values_drop_default_plugins() {
     assert_snapshot!(with("values: {plugins: [rabbitmq_mqtt]}\n").run(&CHECK).assert_exit(0).stderr, @"warning: `values.plugins`: this list replaces the default plugins and omits rabbitmq_management and rabbitmq_prometheus; use the top-level `plugins` to add to the defaults");
-}
-
-#[test]
-fn inspect_shows_the_line_of_a_shortcut() {
-    let page = with(COMMON).run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
-    let field =
-        page["fields"].as_array().unwrap().iter().find(|field| field["path"] == "plugins").unwrap();
-    assert_eq!(
-        (&field["from"]["line"], &field["passedAs"]["path"]),
-        (&json!(4), &json!("extraPlugins"))
-    );
 }
 
 #[test]
@@ -217,7 +206,8 @@ fn fix_for_low_memory_names_resources_at_the_top_level() {
     let world = with("resources: {limits: {memory: 256Mi}}\n");
     let manifest = rendered_manifest("builtin").replace("memory: 1Gi", "memory: 256Mi");
     world.respond("helm template *", 0, &manifest, "");
-    let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
+    world.object("next", &json!({"manifest": manifest}));
+    let page = world.run(&["plan", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(page["forecast"][0]["fix"], "resources: {limits: {memory: 1Gi}}");
 }
 
@@ -229,7 +219,7 @@ fn rejects_misspelled_settings() {
       3:11  `plugins.0`       unknown plugin `rabbitmq_tracng`; did you mean `rabbitmq_tracing`?
       5:3   `configuration`   unknown setting; did you mean `heartbeat`?
       6:3   `configuration`   unknown setting; did you mean `listeners.ssl.own`?
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     ");
 }

@@ -59,7 +59,7 @@ fn reports_all_errors_of_a_profile() {
       4:17  `storage.size`           expected a size such as 8Gi, found `8 GB`
       5:25  `credentials.password`   expected a source (env, file, command, secret); a profile must not contain the secret itself
       6:10  `values.replicas`        mqctl sets this key itself; use `replicas`
-    hint: mqctl profile schema
+    hint: mqctl export schema
           # a JSON Schema for your editor
     ");
 }

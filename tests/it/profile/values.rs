@@ -77,7 +77,7 @@ values:
             && run.stderr.contains("with `proxy_protocol`, the listener only accepts"),
         "{run}"
     );
-    for verb in ["plan", "inspect", "install"] {
+    for verb in ["plan", "install"] {
         let run = world.run(&[verb, "prodmq", "-o", "json"]).assert_exit(65);
         assert!(run.calls.is_empty() && !run.to_string().contains("not-a-real"), "{run}");
     }
@@ -266,7 +266,9 @@ fn rejects_secrets_and_suggests_another_place() {
         ),
     ] {
         let world = of_family(family, path, &value);
-        for command in [&CHECK[..], &["inspect", "prodmq", "-o", "json"], &["plan", "prodmq"]] {
+        for command in
+            [&CHECK[..], &["export", "prodmq", "profile", "-o", "json"], &["plan", "prodmq"]]
+        {
             refuses(&world.run(command), remedy);
         }
     }

@@ -48,7 +48,7 @@ fn hook(image: &str) -> Value {
 }
 
 fn with_chart_copy(world: &World, values: &str) {
-    world.run(&["chart", "export", "copy"]).assert_exit(0);
+    world.run(&["export", "chart", "copy"]).assert_exit(0);
     world.profile("prodmq", &format!("{PROFILE}chart: {{ref: ../copy}}\nvalues: {values}\n"));
 }
 

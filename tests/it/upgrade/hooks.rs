@@ -25,7 +25,7 @@ fn hooks() -> Value {
 /// Points the profile at a copy of the built-in chart, which Helm renders with hooks as this
 /// revision.
 fn with_hooks(world: World, revision: u32) -> World {
-    world.run(&["chart", "export", "copy"]).assert_exit(0);
+    world.run(&["export", "chart", "copy"]).assert_exit(0);
     world.profile(
         "prodmq",
         &format!("{PROFILE}chart: {{ref: ../copy}}\nvalues: {{podLabels: {{a: b}}}}\n"),

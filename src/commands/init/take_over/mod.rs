@@ -214,7 +214,7 @@ fn named_chart(
             return Err(failure.hint(snapshot.chart_hint()).into());
         }
     };
-    Ok(NamedChart::new(typed, profile))
+    Ok(NamedChart::new(&typed, profile))
 }
 
 /// Fetches the credentials from the Secret that the chart created, or from the one that its pods

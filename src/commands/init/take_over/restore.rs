@@ -115,5 +115,5 @@ fn with_target(
 
     let Some(chart) = &args.chart else { return Some(text) };
     let key: &[&str] = if fields["chart"].is_string() { &["chart"] } else { &["chart", "ref"] };
-    edit::with_field(&text, key, NamedChart::new(chart.clone(), path).reference.into())
+    edit::with_field(&text, key, NamedChart::new(chart, path).reference.into())
 }
