@@ -99,6 +99,7 @@ fn world(family: &Family) -> World {
     }
     std::fs::create_dir(world.path("work/charts")).unwrap();
     symlink(format!("{CHARTS}/stable-like"), world.path("work/charts/rabbitmq")).unwrap();
+    world.write("shown.values", "replicas: 1\n");
     symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
     std::fs::remove_dir(world.path("work/profiles")).unwrap();
     let live = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
