@@ -15,9 +15,9 @@ use crate::commands::doctor::{self, bundle};
 use crate::commands::queues::QueuesCommand;
 use crate::commands::recover::{self, force_boot};
 use crate::commands::{
-    abandon, backup, check, clients, connect, ctl, definitions, delete, explain, export, expose,
-    history, init, inspect, install, list, logs, migrate, plan, queues, rebuild, restart, scale,
-    start, status, stop, upgrade, version,
+    abandon, backup, clients, connect, ctl, definitions, delete, explain, export, expose, history,
+    init, inspect, install, list, logs, migrate, plan, queues, rebuild, restart, scale, start,
+    status, stop, upgrade, version,
 };
 use crate::context::Context;
 use crate::context::globals::Globals;
@@ -76,7 +76,6 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 #[command(defer = true)]
 pub enum Command {
-    Check(check::CheckArgs),
     Init(init::InitArgs),
     Inspect(inspect::InspectArgs),
     Install(install::InstallArgs),
@@ -116,7 +115,6 @@ pub enum Command {
 
 pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
     match command {
-        Command::Check(args) => check::run(args, context),
         Command::Init(args) => init::run(args, context),
         Command::Inspect(args) => inspect::run(args, context),
         Command::Install(args) => install::run(args, context),
@@ -191,7 +189,6 @@ fn omitted_name(command: &Command) -> OmittedName {
     let is_harmless = match command {
         // The repairs among these ask for the release name before they lose any data.
         Command::Bundle(_)
-        | Command::Check(_)
         | Command::Connect(_)
         | Command::Doctor(_)
         | Command::ForceBoot(_)
@@ -237,7 +234,7 @@ const MAIN_COMMANDS: [(&str, &str); 9] = [
 /// The other commands get one line per group, so that the help fits on one screen.
 const OVERVIEW: [(&str, &[&str]); 6] = [
     ("Monitor", &["list", "logs", "queues", "clients", "history"]),
-    ("Configure", &["check", "plan", "inspect", "definitions", "credentials", "export"]),
+    ("Configure", &["plan", "inspect", "definitions", "credentials", "export"]),
     ("Operate", &["connect", "scale", "restart", "stop", "start", "ctl"]),
     ("Move data", &["backup", "migrate"]),
     ("Troubleshoot", &["explain", "bundle", "abandon", "rebuild"]),

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::man;
 use crate::commands::{
-    backup, check, clients, connect, credentials, definitions, doctor, explain, export, history,
-    inspect, list, logs, plan, queues, recover, status, version,
+    backup, clients, connect, credentials, definitions, doctor, explain, export, history, inspect,
+    list, logs, plan, queues, recover, status, version,
 };
 use crate::diagnosis::health::unknown::Unreadable;
 use crate::engine::report::ReportSection;
@@ -21,7 +21,6 @@ const DOCUMENTS: &[fn(&mut SchemaGenerator) -> Schema] = &[
     document::<doctor::bundle::BundleDocument<'_>>,
     document::<export::chart::ChartExport<'_>>,
     document::<inspect::ChartValues>,
-    document::<check::page::CheckDocument<'_>>,
     document::<clients::list::ClientList<'_>>,
     document::<explain::Codes<'_>>,
     document::<connect::ConnectionDocument<'_>>,
@@ -40,7 +39,7 @@ const DOCUMENTS: &[fn(&mut SchemaGenerator) -> Schema] = &[
     document::<man::Manual<'_>>,
     document::<queues::peek::page::MessagesDocument<'_>>,
     document::<engine::page::PlanDocument<'_>>,
-    document::<check::files::ProfileCheckDocument<'_>>,
+    document::<plan::offline::ProfileCheckDocument<'_>>,
     document::<queues::show::QueueDocument<'_>>,
     document::<queues::list::QueueList<'_>>,
     document::<list::ReleaseList<'_>>,

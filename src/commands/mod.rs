@@ -3,7 +3,6 @@
 
 pub(crate) mod abandon;
 pub mod backup;
-pub(crate) mod check;
 pub(crate) mod clients;
 pub(crate) mod connect;
 pub mod credentials;

@@ -31,8 +31,6 @@ pub struct InstallOptions {
     /// Whether both Helm and the cluster responded, so mqctl can look for an existing release.
     pub complete: bool,
     pub is_reachable: bool,
-    /// The Helm, kubectl and Kubernetes versions, for display. `None` if any is unknown.
-    pub versions: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,6 +67,12 @@ pub(crate) fn fetch(tools: &Tools, target: &Target) -> InstallOptions {
     parse(objects, &replies[0], &replies[1])
 }
 
+/// The unmet prerequisites among the Kubernetes, kubectl and Helm versions.
+pub(crate) fn version_problems(tools: &Tools, target: &Target) -> Vec<String> {
+    let replies = tools.run_all(&[kubectl::versions(target), helm::version()]);
+    parse(Objects(Vec::new()), &replies[0], &replies[1]).missing
+}
+
 fn parse(
     objects: Objects,
     versions: &Result<CommandOutput>,
@@ -95,9 +99,6 @@ fn parse(
             server,
             OLDEST_KUBERNETES,
         ));
-        if let Ok(helm) = helm {
-            options.versions = describe_versions(&versions, helm);
-        }
     }
 
     match check_helm(helm) {
@@ -151,13 +152,6 @@ fn check_helm(reply: &Result<CommandOutput>) -> Result<(), String> {
         Some(_) => Err(format!("`helm` is {version}; mqctl needs {OLDEST_HELM} to 4.x")),
         None => Err(kubectl::from_output("helm version", reply).to_string()),
     }
-}
-
-fn describe_versions(versions: &Versions, helm: &CommandOutput) -> Option<String> {
-    let helm = MinorVersion::parse(helm.stdout.trim())?;
-    let client = MinorVersion::parse(versions.client_version.as_ref()?.git_version.trim())?;
-    let server = MinorVersion::parse(versions.server_version.as_ref()?.git_version.trim())?;
-    Some(format!("helm {helm}, kubectl {client}, Kubernetes {server}"))
 }
 
 /// A major and minor version, such as 3.19.

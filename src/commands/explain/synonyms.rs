@@ -132,7 +132,7 @@ const SYNONYMS: &[Synonyms] = &[
     },
     Synonyms {
         words: "lint validate",
-        command: "check --offline NAME",
+        command: "plan --offline NAME",
         effect: "validates a profile",
     },
     Synonyms {

@@ -36,10 +36,10 @@ mod convert;
 mod existing_release;
 mod from_command;
 mod new_release;
-mod next_command;
 mod original_command;
 mod questions;
 mod take_over;
+mod value_checks;
 mod wrapped_values;
 
 /// Create a profile for a new or existing release

@@ -4,8 +4,7 @@ use anyhow::Result;
 
 use super::chart::NewChart;
 use super::from_command::ConvertedCommand;
-use super::next_command::NextCommand;
-use super::{InitArgs, may_replace};
+use super::{InitArgs, may_replace, value_checks};
 use crate::context::Context;
 use crate::engine::Step;
 use crate::error::code::ErrorCode;
@@ -58,23 +57,18 @@ pub(super) fn run(new: NewRelease<'_>, args: &InitArgs, context: &Context) -> Re
         name_clash: profile::name_clash(&profile.name, &profile.path, &context.search_path()),
     })?;
 
-    // The plan's own warnings already cover the built-in chart with its defaults.
+    // Validating the profile already covers the built-in chart with its defaults.
     if !is_written && (chart.is_external() || converted.is_some()) {
-        let next = NextCommand {
-            context,
-            verb: "install",
-            release: &chart.location.release(profile, context)?,
-            secrets: &credentials.secrets,
-        };
-        next.check_objects(&state, &mut plan)?;
+        let release = &chart.location.release(profile, context)?;
+        value_checks::require_accepted(context, release, &state)?;
 
         if let Some(ConvertedCommand { installation, comparison, warnings, .. }) = converted {
             plan.changes = comparison.into_changes();
             plan.warnings.extend(warnings.into_iter().map(Text::from));
-            next.check_values(args, &installation.given, &mut plan)?;
-        }
-        if options.complete {
-            next.check_cluster(&mut plan)?;
+
+            let (secrets, given) = (&credentials.secrets, &installation.given);
+            plan.warnings
+                .extend(value_checks::check_effect(args, context, release, secrets, given)?);
         }
     }
     context.run_plan(plan.with_secrets(&mut credentials.secrets))

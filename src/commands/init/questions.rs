@@ -46,7 +46,7 @@ const QUESTIONS: [Question; 8] = [
         prompt: "Memory per broker",
         help: "A broker blocks publishers once it uses about half of this. RabbitMQ recommends at \
                least 4Gi for production. Some third-party charts need an extra setting to pass \
-               the limit on to RabbitMQ, which `mqctl check` will show you.",
+               the limit on to RabbitMQ, which `mqctl plan --offline -v` will show you.",
         choices: &[],
     },
     Question {

@@ -250,7 +250,7 @@ impl ReleaseList<'_> {
             }
         } else if self.failed.is_empty() {
             page.line("No RabbitMQ releases found");
-            page.labeled(Style::Label, "Next:", mqctl!["check"]);
+            page.labeled(Style::Label, "Next:", mqctl!["init"]);
         }
 
         page.append(failed_read::page(&self.failed));

@@ -12,13 +12,15 @@ use crate::operations::deploy::request::Mode;
 use crate::text::{Command, mqctl};
 use crate::ui::output;
 
+pub(crate) mod offline;
 pub(crate) mod without_profile;
 
 /// Preview an installation or upgrade without changing anything
 ///
 /// Shows what changed in the profile, how clients and messages will be affected, and any known
 /// risks. Use --diff to see the manifests, or -v to see the steps. Takes the same flags as
-/// `upgrade`, and exits with 78 if the change would be refused or needs another flag.
+/// `upgrade`, and exits with 78 if the change would be refused or needs another flag. Also checks
+/// the tools, permissions, storage and admission rules, but not free capacity or image pulls.
 ///
 /// With --to, it also shows which queues, policies and applications will break on the new RabbitMQ
 /// version. This works for any RabbitMQ in the cluster, even without a profile.
@@ -27,6 +29,7 @@ pub(crate) mod without_profile;
 Examples:
   mqctl plan prodmq                         show the plan
   mqctl plan prodmq --diff                  also show the changed objects
+  mqctl plan prodmq --offline               check the files, without a cluster
   mqctl plan prodmq --to 4.3                see what that version would break
   mqctl plan prodmq --detailed-exitcode     exit with 2 if there are changes")]
 pub struct PlanArgs {
@@ -35,9 +38,34 @@ pub struct PlanArgs {
     /// Exit with 2 if the plan contains changes
     #[arg(long)]
     pub detailed_exitcode: bool,
+    /// Check only the profile and its files, without contacting the cluster
+    ///
+    /// Validates the profile, its definitions and its secrets, and renders the chart. Secret commands
+    /// run only if you've approved them. Exits with 65 if anything is invalid. Add -v to see what the
+    /// profile still needs for production.
+    #[arg(
+        long,
+        conflicts_with_all = [
+            "to",
+            "via",
+            "enable_feature_flags",
+            "recreate_statefulset",
+            "adopt_objects",
+            "prune",
+            "detailed_exitcode",
+        ]
+    )]
+    pub offline: bool,
+    /// With --offline, don't read secret sources (variables, files and commands)
+    #[arg(long, requires = "offline")]
+    pub no_sources: bool,
 }
 
 pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
+    if args.offline {
+        return offline::run(args, context);
+    }
+
     let name = args.upgrade.name.as_deref();
     if let Some(to) = &args.upgrade.to
         && !discovery::means_profile(context, name)

@@ -248,16 +248,6 @@ fn describe_given(kind: SecretKind, origin: &CredentialOrigin) -> (String, &'sta
     }
 }
 
-/// What [`local`] will return once `init` has written these secrets to the file.
-pub(crate) fn once_saved(
-    context: &Context,
-    profile: &Profile,
-    secrets: &SecretStore,
-) -> Result<ResolvedCredentials> {
-    let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
-    resolve_all(context, profile, file, secrets.duplicate(), &SecretKind::BOTH)
-}
-
 /// Refuses to generate a secret whose variable is empty. That's what a failed `$(…)` or an
 /// undefined GitHub secret looks like.
 fn refuse_empty_variables(

@@ -29,13 +29,8 @@ pub(crate) struct SourceCheck {
 }
 
 /// Tests each source that works without a cluster, and discards the secrets.
-pub(crate) fn try_sources(
-    context: &Context,
-    profile: &Profile,
-    is_online: bool,
-) -> Vec<SourceCheck> {
+pub(crate) fn try_sources(context: &Context, profile: &Profile) -> Vec<SourceCheck> {
     let is_approved = commands::are_approved(context, profile);
-    let absent = absent_sources(context, profile);
 
     let mut checks = Vec::new();
     for kind in SecretKind::BOTH {
@@ -45,10 +40,6 @@ pub(crate) fn try_sources(
             SecretSource::Command(_) if !is_approved => {
                 Err("not run (use --allow-commands to run it)")
             }
-            _ if is_online && absent.iter().any(|(other, _)| *other == kind) => {
-                Err("not checked (not on this machine)")
-            }
-            _ if is_online => Ok(resolve(context, profile, kind, source).map(drop)),
             _ => Ok(resolve_with(context, profile, kind, source, &|_| false).map(drop)),
         };
         checks.push(SourceCheck { name: kind, source: source.to_string(), usable });

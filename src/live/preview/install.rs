@@ -37,11 +37,7 @@ pub(crate) fn require_accepted(
 }
 
 /// The dry run for a fresh install's objects and first pod.
-pub(crate) fn dry_run_install(
-    target: &Target,
-    namespace: Existence,
-    objects: &[Value],
-) -> CommandSpec {
+fn dry_run_install(target: &Target, namespace: Existence, objects: &[Value]) -> CommandSpec {
     let is_hook = |object: &Value| !object["metadata"]["annotations"][hooks::ANNOTATION].is_null();
     let mut checked: Vec<Value> =
         objects.iter().filter(|object| !is_hook(object)).cloned().collect();
@@ -62,7 +58,7 @@ pub(crate) fn dry_run_install(
 }
 
 /// Returns an error if the reply to `dry_run_install` shows that the install would fail.
-pub(crate) fn install_rejection(reply: &CommandOutput, namespace: Existence) -> Option<Failure> {
+fn install_rejection(reply: &CommandOutput, namespace: Existence) -> Option<Failure> {
     let reason = if namespace == Existence::Missing {
         refused(reply).filter(|reason| is_about_the_object(reason))
     } else {

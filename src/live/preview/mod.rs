@@ -22,7 +22,7 @@ use crate::system::yaml;
 use public::PublicRendering;
 use refusal::{first_refusal, parse_conflicts, rejected};
 
-pub(crate) use install::{dry_run_install, install_rejection, require_accepted};
+pub(crate) use install::require_accepted;
 pub(crate) use refusal::refused;
 
 pub(crate) mod admission;

@@ -33,6 +33,7 @@ use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::permissions;
 use crate::live::credentials::users::UserState;
 use crate::live::credentials::{self, ResolvedCredentials, users};
 use crate::live::observe::permissions::{
@@ -42,13 +43,14 @@ use crate::live::observe::permissions::{
 use crate::live::observe::{StateQuery, require_can_change};
 use crate::live::preview::{chart_match, require_accepted};
 use crate::live::state::{BrokerSet, Existence, helm_records};
-use crate::live::{Live, config_edits};
+use crate::live::{Live, config_edits, install_options};
 use crate::operations::backup::{move_volumes, schedule};
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::certificate;
 use crate::operations::definitions::export_first::{self, Export};
 use crate::operations::expose::open_users;
 use crate::operations::pending_release;
+use crate::operations::profile_file::create::cannot_create_namespace;
 use crate::profile::{Profile, Release, unexpanded};
 use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::system::secret::MIN_SECRET_LENGTH;
@@ -145,8 +147,8 @@ pub(crate) fn prepare(
     prepare_for(context, &release, local, mode, opt_ins)
 }
 
-/// Prepares the plan for a profile that may not exist as a file yet. `local` contains the secrets
-/// that are already known without the cluster.
+/// Prepares the plan for a profile that may differ from its file. `local` contains the secrets that
+/// are already known without the cluster.
 pub(crate) fn prepare_for(
     context: &Context,
     release: &Release,
@@ -354,6 +356,8 @@ fn plan_request(
     outline.warnings.extend(access.warnings);
     outline.warnings.extend(check_open_users(context, &change, objects)?);
     outline.warnings.extend(release.rehearsal_warning());
+    outline.warnings.extend(check_cluster(context, request).into_iter().map(Text::from));
+    outline.warnings.extend(check_namespace(context, request));
 
     let dead = dead_values::find(&context.tools, profile, &request.credentials.secrets);
     outline.warnings.extend(dead_values::warnings(profile, &dead).into_iter().map(Text::from));
@@ -371,6 +375,37 @@ fn plan_request(
         }
     }
     Ok(PlannedChange::Change(Box::new(DeployPlan { outline, phases })))
+}
+
+/// Warns about old tools and a missing default StorageClass. Neither is refused, because an old tool
+/// may do for this change, and a volume may be provisioned by hand.
+fn check_cluster(context: &Context, request: &ChangeRequest<'_>) -> Vec<String> {
+    let Release { profile, target, .. } = request.release;
+    let needs_default_class = profile.storage.class.is_none()
+        && !profile.disables_persistence()
+        && request.state.stateful_set.is_none()
+        && request.state.claims.is_empty();
+    if !needs_default_class {
+        return install_options::version_problems(&context.tools, target);
+    }
+
+    let options = install_options::fetch(&context.tools, target);
+    let missing_class = options.missing_class(None);
+    options.missing.into_iter().chain(missing_class).collect()
+}
+
+/// Warns if the namespace is missing and the user can't create it.
+fn check_namespace(context: &Context, request: &ChangeRequest<'_>) -> Option<Text> {
+    if request.state.namespace != Existence::Missing {
+        return None;
+    }
+
+    let target = &request.release.target;
+    let needed = ("create", "", "namespaces");
+    let denied = permissions::review(&context.tools, target, &[needed]).denied;
+    denied
+        .contains(&permissions::describe(&needed))
+        .then(|| cannot_create_namespace(&target.namespace))
 }
 
 /// Checks the permissions that the first observation skipped because few upgrades need them.

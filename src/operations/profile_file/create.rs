@@ -82,7 +82,7 @@ pub(crate) fn written_line(profile: &Profile, next_command: &str) -> Text {
     text!["Next: ", command_for(profile, next_command)]
 }
 
-pub(crate) fn command_for(profile: &Profile, verb: &str) -> Command {
+fn command_for(profile: &Profile, verb: &str) -> Command {
     mqctl![verb].args(profile_args(profile))
 }
 
@@ -205,11 +205,7 @@ pub(crate) fn profile_warnings(profile: &Profile) -> impl Iterator<Item = Text> 
 fn namespace_warnings(name: &str, state: &ClusterState) -> Vec<Text> {
     let mut warnings = Vec::new();
     if state.namespace == Existence::Missing && !may_create_namespace(state) {
-        warnings.push(text![
-            format!("namespace `{name}` doesn't exist, and you aren't allowed to create it. "),
-            "Ask an administrator to run ",
-            Command::kubectl(["create", "namespace", name]),
-        ]);
+        warnings.push(cannot_create_namespace(name));
     }
 
     if state.namespace_deletion.is_some() {
@@ -227,6 +223,14 @@ fn namespace_warnings(name: &str, state: &ClusterState) -> Vec<Text> {
         )));
     }
     warnings
+}
+
+pub(crate) fn cannot_create_namespace(name: &str) -> Text {
+    text![
+        format!("namespace `{name}` doesn't exist, and you aren't allowed to create it. "),
+        "Ask an administrator to run ",
+        Command::kubectl(["create", "namespace", name]),
+    ]
 }
 
 /// Warns if two profiles share a name, since the working directory then decides which one is used.

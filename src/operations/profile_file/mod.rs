@@ -1,4 +1,4 @@
-//! Creates, checks and edits profile files.
+//! Creates and edits profile files.
 
 use crate::profile::{Profile, Storage};
 use crate::text::plurals;
@@ -7,7 +7,6 @@ pub mod create;
 pub(crate) mod edit;
 pub(crate) mod local_inputs;
 pub(crate) mod recorded;
-pub(crate) mod rendering;
 pub(crate) mod switch_draft;
 
 /// `builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard`

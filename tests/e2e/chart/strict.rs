@@ -18,7 +18,7 @@ pub(super) fn tests() -> Vec<Test> {
 fn under_all_rules() {
     let mut world = World::new("strict", Helm::Four, OLD, 2);
     let _rules = StrictRules::enforce(&world.namespace);
-    follow_hints_of_check(&mut world);
+    follow_hints_of_plan(&mut world);
     add_pull_secret_after_failed_pull(&world);
     let password = with_messages(&world);
     assert_eq!(
@@ -59,7 +59,7 @@ fn under_all_rules() {
     assert_eq!(found["evidence"]["winner"], "mq-0", "{found:#}");
 }
 
-fn follow_hints_of_check(world: &mut World) {
+fn follow_hints_of_plan(world: &mut World) {
     let repository = format!("{REGISTRY}/rabbitmq");
     for (hint, field, value) in [
         ("`image.repository`", "/image/repository", json!(repository)),
@@ -71,11 +71,11 @@ fn follow_hints_of_check(world: &mut World) {
         ("`values.livenessProbe`", "/values/livenessProbe", json!({"enabled": true})),
         ("`values.resources`", "/values/resources/limits/cpu", json!(1)),
     ] {
-        let ran = world.mqctl(&["check", NAME]).expect(1);
+        let ran = world.mqctl(&["plan", NAME]).expect(78);
         assert!(ran.everything().contains(hint), "no hint `{hint}`: {}", ran.summary());
         world.set_field(field, value);
     }
-    world.mqctl(&["check", NAME]).expect(0);
+    world.mqctl(&["plan", NAME]).expect(0);
 }
 
 fn add_pull_secret_after_failed_pull(world: &World) {

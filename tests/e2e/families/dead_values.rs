@@ -47,7 +47,7 @@ fn warns_about_dead_values(world: &mut World) {
     world.set_field("/chart", json!({"ref": fork}));
     world.set_field("/values", values);
 
-    let stderr = world.mqctl(&["check", "--offline", NAME]).expect(0).stderr;
+    let stderr = world.mqctl(&["plan", "--offline", NAME]).expect(0).stderr;
     for key in ["rbacEnabled", "service.managerPort"] {
         assert!(stderr.contains(&format!("`values.{key}` has no effect")), "{stderr}");
     }

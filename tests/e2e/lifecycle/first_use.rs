@@ -23,8 +23,9 @@ pub(super) fn tests() -> Vec<Test> {
 }
 
 fn everyday_tasks(world: &World) {
-    let check = world.mqctl(&["check", NAME]).expect(0);
-    assert!(check.stdout.contains("to address before production.\nNext:"), "{}", check.summary());
+    let check = world.mqctl(&["plan", NAME, "--offline", "-v"]).expect(0);
+    assert!(check.stdout.contains("Before you use this profile"), "{}", check.summary());
+    world.mqctl(&["plan", NAME]).expect(0);
     world.assert_nothing_changed();
 
     install(world);

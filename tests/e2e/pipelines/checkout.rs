@@ -67,7 +67,7 @@ fn encrypted_secrets(world: &mut World) {
     }
     run(
         world,
-        "chmod 644 profiles/mq.secrets.yaml && mqctl check --offline mq && mqctl credentials rotate mq",
+        "chmod 644 profiles/mq.secrets.yaml && mqctl plan --offline mq && mqctl credentials rotate mq",
     );
 
     let password = run(world, r#"sops decrypt --extract '["password"]' profiles/mq.secrets.yaml"#);

@@ -24,9 +24,8 @@ fn missing_secret(world: &mut World) {
 
     let source = json!({"secretKeyRef": {"name": "ldap", "key": "token"}});
     world.set_field("/values/extraEnv", json!([{"name": "TOKEN", "valueFrom": source}]));
-    world.mqctl(&["plan", NAME]).expect(78);
-    let check = world.mqctl(&["check", NAME]).expect(1).stdout;
-    assert!(check.contains("refers to Secret `ldap`, which does not exist"), "{check}");
+    let plan = world.mqctl(&["plan", NAME]).expect(78).stderr;
+    assert!(plan.contains("refers to Secret `ldap`, which does not exist"), "{plan}");
 
     // The first hint creates the Secret from a file, and the second adds another key to it.
     std::fs::write(world.work().join("FILE"), "content").unwrap();

@@ -122,7 +122,7 @@ fn a_new_computer_and_cluster_get_everything_that_the_profile_refers_to() {
 
     assert_eq!(read(&world, "work/profiles/prodmq.files/definitions.json"), DEFINITIONS);
     assert!(read(&world, SECRETS_FILE).contains(objects::PASSWORD));
-    world.run(&["check", "prodmq", "--offline"]).assert_exit(0);
+    world.run(&["plan", "prodmq", "--offline"]).assert_exit(0);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_chart_comes_from_the_backup_only_with_approval() {
     assert!(run.changing_verbs().contains(&"upgrade"), "{run}");
     let restored = world.files_below("work/profiles/prodmq.files/chart");
     assert!(restored.values().eq(production.files_below("work/mq").values()));
-    world.run(&["check", "prodmq", "--offline"]).assert_exit(0);
+    world.run(&["plan", "prodmq", "--offline"]).assert_exit(0);
 }
 
 #[test]

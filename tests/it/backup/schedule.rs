@@ -37,7 +37,7 @@ fn reports_a_folder_and_an_impossible_time_together_with_the_missing_fields() {
     let world = World::installed();
     set_backup(&world, &["schedule: \"0 24 * * *\"", "repository: ../backups"]);
 
-    let run = world.run(&["check", "prodmq", "--offline"]);
+    let run = world.run(&["plan", "prodmq", "--offline"]);
     for words in
         ["hour 0-23", "cannot reach a local directory", "`backup.secret`", "`backup.image`"]
     {

@@ -70,7 +70,7 @@ fn rejects_a_default_queue_type_that_the_configuration_overrides() {
     let fields = "defaultQueueType: classic\nconfiguration: default_queue_type = quorum\n";
     world.profile("prodmq", &format!("{PROFILE}{fields}"));
 
-    let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(65);
+    let run = world.run(&["plan", "--offline", "prodmq"]).assert_exit(65);
     assert!(run.stderr.contains("conflicts with `default_queue_type`"), "{run}");
 }
 
@@ -126,7 +126,7 @@ fn warns_if_outside_clients_cannot_get_through() {
         "prodmq",
         &format!("{PROFILE}plugins: [rabbitmq_stream]\nexpose: {{ports: [stream]}}\n"),
     );
-    let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(0);
+    let run = world.run(&["plan", "--offline", "prodmq"]).assert_exit(0);
     assert!(run.output().contains("`values.stream.brokers`"), "{run}");
 }
 
@@ -223,7 +223,7 @@ fn finds_values_that_would_be_ignored() {
     ] {
         let world = World::with_secrets();
         world.profile("prodmq", &format!("{PROFILE}values: {{{values}}}\n"));
-        let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(exit);
+        let run = world.run(&["plan", "--offline", "prodmq"]).assert_exit(exit);
         assert!(run.output().contains(words), "{run}");
     }
 }

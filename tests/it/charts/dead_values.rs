@@ -6,7 +6,7 @@ use crate::fixtures::charts::{external_release, use_external_chart};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
-const CHECK: [&str; 3] = ["check", "--offline", "prodmq"];
+const CHECK: [&str; 3] = ["plan", "--offline", "prodmq"];
 
 /// `unread` lists the JSON pointers of the values that the chart ignores.
 fn bitnami(values: &str, unread: &str) -> World {
@@ -33,7 +33,6 @@ fn every_command_warns_about_a_dead_value() {
     world.chart("release", &external_release("16.0.16"));
     for command in [
         &CHECK[..],
-        &["check", "prodmq"],
         &["plan", "prodmq"],
         &["install", "prodmq", "--yes"],
         &["upgrade", "prodmq", "--yes"],

@@ -117,7 +117,7 @@ fn installs_an_exported_chart_and_keeps_its_changes() {
     assert!(world.path("work/profiles/mq/templates/mine.yaml").is_file());
 
     world.profile("prodmq", &format!("{profile}values: {{mine: 1}}\n"));
-    world.run(&["check", "--offline", "prodmq"]).assert_exit(65);
+    world.run(&["plan", "--offline", "prodmq"]).assert_exit(65);
     world.write("work/profiles/mq/values.schema.json", "{}");
-    world.run(&["check", "--offline", "prodmq"]).assert_exit(0);
+    world.run(&["plan", "--offline", "prodmq"]).assert_exit(0);
 }

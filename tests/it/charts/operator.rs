@@ -244,7 +244,7 @@ fn names_the_line_that_the_profile_has_lost() {
       hint: chart: operator   # in the profile
       Next: mqctl doctor prodmq
     ");
-    for command in ["doctor", "plan", "check"] {
+    for command in ["doctor", "plan"] {
         let said = world.run(&[command, "prodmq"]).output();
         assert!(
             said.contains("chart: operator   # in the profile") && !said.contains("not installed"),
@@ -254,20 +254,9 @@ fn names_the_line_that_the_profile_has_lost() {
 }
 
 #[test]
-fn check_names_the_missing_operator() {
-    assert_snapshot!(without_operator().run(&["check", "prodmq"]).output(), @"
-    $ mqctl check prodmq   [exit 1]
-    test / rabbitmq / prodmq
-    tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
-    operator      failed    the RabbitMQ Cluster Operator is not installed in this cluster
-      hint: kubectl --context test --namespace rabbitmq-system apply --filename https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml
-            # as a cluster administrator
-      hint: mqctl explain OPERATOR
-    storage       failed    `storage.class`: the cluster has no default StorageClass; available: standard
-      hint: storage: {class: NAME}   # in the profile
-
-    Fix before you install: operator, storage
-    ");
+fn plan_names_the_missing_operator() {
+    let run = without_operator().run(&["plan", "prodmq"]).assert_exit(78);
+    assert!(run.stderr.contains("cluster-operator.yml"), "{run}");
 }
 
 #[test]

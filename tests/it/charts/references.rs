@@ -333,7 +333,7 @@ fn asks_for_an_unclear_chart_family_at_a_terminal() {
 #[test]
 fn check_names_a_missing_repository() {
     let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
-    let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(69);
+    let run = world.run(&["plan", "--offline", "prodmq"]).assert_exit(69);
     assert!(
         run.stderr
             .contains("could not fetch chart `acme/rabbitmq` 16.0.16: helm: repo acme not found"),

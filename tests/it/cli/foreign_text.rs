@@ -91,7 +91,7 @@ fn a_hint_quotes_the_path_of_a_file() {
     world.write(&format!("{dir}/prodmq.yaml"), PROFILE);
     world.write(&format!("{dir}/prodmq.secrets.yaml"), "password: \"long-enough\"\n");
 
-    let check = ["check", "--offline", "--profile", "a;touch PWN;b/prodmq.yaml"];
+    let check = ["plan", "--offline", "--profile", "a;touch PWN;b/prodmq.yaml"];
     let refused = world.run(&check).assert_exit(65);
     let hint = refused.hint();
     assert!(world.shell(&format!("PATH=/bin; {hint}"), &[]).status().unwrap().success(), "{hint}");

@@ -130,5 +130,5 @@ fn profile_topic_shows_a_valid_profile() {
     let world = World::new();
     let topic = world.run(&["help", "profile"]).assert_exit(0).stdout;
     world.profile("prodmq", topic.split("\n\n").nth(1).unwrap());
-    world.run(&["check", "--offline", "prodmq"]).assert_exit(0);
+    world.run(&["plan", "--offline", "prodmq"]).assert_exit(0);
 }

@@ -265,7 +265,7 @@ fn expose_follows_closed_plain_listeners() {
 #[test]
 fn rejects_mistakes_in_the_section() {
     let world = with_tls(World::new(), "secret: a, generate: true, names: [A_B], betweenNodes: 1");
-    assert_snapshot!(world.run(&["check", "--offline", "prodmq"]).assert_exit(65).stderr, @"
+    assert_snapshot!(world.run(&["plan", "--offline", "prodmq"]).assert_exit(65).stderr, @"
     error: profiles/prodmq.yaml has 3 errors
       3:18  `tls.generate`       conflicts with `tls.secret`; keep only one of them
       3:42  `tls.names.0`        expected a lowercase hostname such as mq.example.com, or an IP address

@@ -69,7 +69,7 @@ fn reads_a_release_despite_unapproved_commands() {
             "{run}"
         );
     }
-    let checked = world.run(&["check", "--offline", "prodmq"]).assert_exit(0);
+    let checked = world.run(&["plan", "--offline", "prodmq"]).assert_exit(0);
     assert!(
         checked
             .stdout
@@ -169,7 +169,7 @@ fn ignores_programs_in_the_git_configuration() {
     git(&["update-index", "--fsmonitor"]);
     fs::remove_file(world.path("work/profiles/runs")).ok();
     std::os::unix::fs::symlink("/usr/bin/git", world.path("bin/git")).unwrap();
-    for args in [&["plan", "prodmq"][..], &["check", "--offline", "prodmq"]] {
+    for args in [&["plan", "prodmq"][..], &["plan", "--offline", "prodmq"]] {
         world.run(args).assert_exit(0);
         assert_eq!(runs(&world), 0, "{args:?}");
     }

@@ -255,7 +255,7 @@ fn rejects_users_of_the_definitions_file() {
         .run(&["definitions", "import", "prodmq", "--file", "profiles/d.json", "--dry-run"])
         .assert_exit(0);
     world.profile("prodmq", &format!("{PROFILE}{USERS}definitions: d.json\n"));
-    world.run(&["check", "--offline", "prodmq"]).assert_exit(65);
+    world.run(&["plan", "--offline", "prodmq"]).assert_exit(65);
     assert_snapshot!(assert_refusal(&world.run(&UPGRADE), 65), @"
     $ mqctl upgrade prodmq --yes   [exit 65]
     error: profiles/d.json has 2 errors

@@ -28,9 +28,6 @@ fn reads_and_deploys_with_the_secret_in_the_cluster() {
         assert!(!run.output().contains(PASSWORD), "{run}");
     }
 
-    let check = world.run(&["check", "prodmq"]);
-    assert!(!check.stderr.contains("is not set"), "{check}");
-
     let shown = world.run(&["credentials", "show", "prodmq", "-o", "json"]).assert_exit(0);
     assert!(shown.json()["profile"]["password"].is_null(), "{shown}");
     assert!(!read_file(&world, SECRETS_FILE).contains(PASSWORD));

@@ -26,10 +26,10 @@ fn defined(definitions: &Value, more: &str) -> World {
     world
 }
 
-/// Returns the output of `check --offline`, and checks that `plan` reports the same errors.
+/// Returns the output of `plan --offline`, and checks that `plan` reports the same errors.
 fn checked(definitions: &Value, more: &str, code: i32) -> String {
     let world = defined(definitions, more);
-    let said = world.run(&["check", "--offline", "prodmq"]).assert_exit(code).output();
+    let said = world.run(&["plan", "--offline", "prodmq"]).assert_exit(code).output();
     if code == 65 {
         let planned = assert_refusal(&world.run(&["plan", "prodmq"]), 65);
         let error = |text: &str| {
@@ -52,7 +52,7 @@ fn reports_users_with_default_or_unusable_passwords() {
         user("safe", SAFE),
     ]});
     assert_snapshot!(checked(&definitions, "", 65), @r#"
-    $ mqctl check --offline prodmq   [exit 65]
+    $ mqctl plan --offline prodmq   [exit 65]
     warning: `profiles/d.json:14`: `users[2].name`: `MQ_USER` is a placeholder, which mqctl doesn't expand; use the real name
     warning: `profiles/d.json:20`: `users[3].password_hash`: administrator `clerk` cannot log in without a password hash; after the import, run: rabbitmqctl change_password clerk
     warning: `profiles/d.json:27`: `users[4].password_hash`: user `short` cannot log in: the password hash is 10 bytes instead of 36; after the import, run: rabbitmqctl change_password short
@@ -92,7 +92,7 @@ fn reports_what_the_version_refuses_and_accepts_unknown_types() {
         "exchanges": [{"vhost": "/", "name": "e", "type": "x-lvc", "durable": true}],
     });
     assert_snapshot!(checked(&definitions, "", 65), @r#"
-    $ mqctl check --offline prodmq   [exit 65]
+    $ mqctl plan --offline prodmq   [exit 65]
     warning: `profiles/d.json:6`: `exchanges[0].type`: exchange `e`: the import will fail unless a plugin provides the type `x-lvc`
     warning: `profiles/d.json:41`: `queues[1]`: `b` is neither durable nor exclusive, which recent RabbitMQ versions reject, so mqctl will skip it
     error: profiles/d.json has 2 errors
@@ -139,7 +139,7 @@ fn reports_missing_plugins_and_references() {
         "bindings": [{"vhost": "/", "source": "even", "destination_type": "queue", "destination": "gone", "routing_key": "1"}],
     });
     assert_snapshot!(checked(&definitions, "", 65), @"
-    $ mqctl check --offline prodmq   [exit 65]
+    $ mqctl plan --offline prodmq   [exit 65]
     warning: `profiles/d.json:3`: `bindings[0]`: `gone` is not in the file, so mqctl will skip the binding to it
     warning: `profiles/d.json:28`: `parameters[0].value.dest-queue`: shovel `copy` writes to the queue `refunds`, which is not in the file
     error: profiles/d.json has 7 errors
@@ -167,7 +167,7 @@ fn reports_null_values_that_rabbitmq_rejects() {
         ],
     });
     assert_snapshot!(checked(&definitions, "", 65), @"
-    $ mqctl check --offline prodmq   [exit 65]
+    $ mqctl plan --offline prodmq   [exit 65]
     error: profiles/d.json has 2 errors
       5:23  `policies[0].definition.max-length`   policy `/ limit`: RabbitMQ rejects `null`; set a value or remove the key
      15:22  `queues[0].arguments.x-expires`   queue `/ a`: RabbitMQ rejects `null`; set a value or remove the key

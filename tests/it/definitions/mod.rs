@@ -116,8 +116,8 @@ fn rejects_an_invalid_file_before_any_change() {
     ");
     std::fs::remove_file(world.path(FILE)).unwrap();
     assert!(assert_refusal(&world.run(&INSTALL), 65).contains("file not found"));
-    assert_snapshot!(assert_refusal(&world.run(&["check", "--offline", "prodmq"]), 65), @"
-    $ mqctl check --offline prodmq   [exit 65]
+    assert_snapshot!(assert_refusal(&world.run(&["plan", "--offline", "prodmq"]), 65), @"
+    $ mqctl plan --offline prodmq   [exit 65]
     error: `definitions`: `profiles/prodmq.definitions.json`: file not found
     hint: mqctl definitions export NAME --file FILE
           # creates the file from running brokers
@@ -126,7 +126,7 @@ fn rejects_an_invalid_file_before_any_change() {
 
 #[test]
 fn profile_check_summarizes_the_definitions() {
-    let run = world().run(&["check", "--offline", "prodmq"]).assert_exit(0);
+    let run = world().run(&["plan", "--offline", "prodmq"]).assert_exit(0);
     assert!(
         run.stdout.contains("prodmq.definitions.json   ok: 1 virtual host, 1 user, 1 queue"),
         "{run}"

@@ -1,4 +1,4 @@
-//! The example profiles and the profiles in the docs pass `mqctl check --offline`.
+//! The example profiles and the profiles in the docs pass `mqctl plan --offline`.
 
 use std::os::unix::fs::symlink;
 
@@ -18,7 +18,7 @@ fn ready_profiles_pass_without_warnings() {
     for name in names {
         let world = World::new();
         world.profile(name, &Page::read(&format!("profiles/{name}.yaml")).0);
-        let run = world.run(&["check", "--offline", name]).assert_exit(0);
+        let run = world.run(&["plan", "--offline", name]).assert_exit(0);
         assert!(!run.output().contains("warning"), "{run}");
         world.run(&["plan", name]).assert_exit(0);
     }
@@ -49,7 +49,7 @@ fn yaml_blocks_are_valid_profiles() {
         {
             let required = if block.starts_with("format:") { "" } else { PROFILE };
             world.profile("prodmq", &format!("{required}{block}\n"));
-            let run = world.run(&["check", "--offline", "prodmq", "--no-sources"]);
+            let run = world.run(&["plan", "--offline", "prodmq", "--no-sources"]);
             assert_eq!(run.code, Some(0), "{file}:\n{block}\n{run}");
         }
     }
@@ -61,6 +61,6 @@ fn the_example_of_definitions_passes_without_warnings() {
     let page = Page::read("docs/definitions.md");
     world.write("work/profiles/d.json", &page.blocks("json").collect::<String>());
     world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
-    let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(0);
+    let run = world.run(&["plan", "--offline", "prodmq"]).assert_exit(0);
     assert!(!run.output().contains("warning"), "{run}");
 }

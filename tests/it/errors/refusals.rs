@@ -192,8 +192,6 @@ fn accepts_a_class_that_enough_available_volumes_have() {
     assert!(refused(&world.run(&INSTALL), 78).contains("no StorageClass `by-hand`"));
 
     add_volume("d", "Available");
-    let run = world.run(&["check", "prodmq"]);
-    assert!(run.stdout.contains("StorageClass `by-hand` exists"), "{run}");
     world.run(&INSTALL).assert_exit(0);
 }
 

@@ -51,7 +51,7 @@ const PRINT_TOKEN: &str = r#"echo '{"apiVersion":"v1","status":{"token":"canary"
 fn logs_in_once_and_again_when_the_token_is_revoked() {
     let world = World::installed();
     use_plugin(&world, PRINT_TOKEN);
-    world.run(&["check", "prodmq", "--offline"]).assert_exit(0);
+    world.run(&["plan", "prodmq", "--offline"]).assert_exit(0);
     assert_eq!(logins(&world).len(), 0);
 
     let run = world.run(&["restart", "prodmq", "--yes", "-vv"]).assert_exit(0);

@@ -79,7 +79,7 @@ fn the_field_is_refused_until_the_hint_is_followed() {
         ("web-stomp", "plugins: [rabbitmq_web_stomp]"),
         ("amqps", "tls: {generate: true}"),
     ] {
-        for command in [["check", "prodmq", "--offline"], ["install", "prodmq", "--dry-run"]] {
+        for command in [["plan", "prodmq", "--offline"], ["install", "prodmq", "--dry-run"]] {
             let expose = format!("{{ports: [{port}]}}");
             let run = with_expose(rendering(""), &expose).run(&command).assert_exit(65);
             assert!(run.stderr.contains("nothing listens") && run.stderr.contains(fix), "{run}");
@@ -106,6 +106,6 @@ fn another_chart_is_judged_by_its_rendered_files() {
         let mut files = objects::named("ConfigMap", "prodmq");
         files["data"] = json!({"enabled_plugins": plugins, "rabbitmq.conf": configuration});
         world.respond("helm template *", 0, &files.to_string(), "");
-        world.run(&["check", "prodmq", "--offline"]).assert_exit(code);
+        world.run(&["plan", "prodmq", "--offline"]).assert_exit(code);
     }
 }

@@ -41,7 +41,10 @@ impl World {
         ["helm", "kubectl", "sysctl"].iter().for_each(|name| world.program(name));
         world.write("home/kubeconfig", "apiVersion: v1\nkind: Config\ncurrent-context: test\n");
         world.profile("prodmq", PROFILE);
-        world.object("storageclass.standard", &objects::named("StorageClass", "standard"));
+        let mut class = objects::named("StorageClass", "standard");
+        class["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"] =
+            "true".into();
+        world.object("storageclass.standard", &class);
         world.chart("release", &objects::release("deployed", "REVISION"));
         world.chart("statefulset.prodmq", &objects::stateful_set(3, "DIGEST"));
         ["prodmq", "prodmq-headless"].iter().for_each(|name| {

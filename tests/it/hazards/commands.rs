@@ -71,10 +71,9 @@ pub(super) const SIDE_BY_SIDE: &str = "migrate prodmq --chart builtin --as prodm
 /// These never look at a release, have no profile yet, or run until Ctrl-C.
 const LEFT_OUT: [&str; 7] = ["completions", "connect", "explain", "help", "init", "man", "version"];
 
-const READS: [&str; 14] = [
+const READS: [&str; 13] = [
     "backup list",
     "bundle",
-    "check",
     "clients list",
     "credentials show",
     "definitions export",

@@ -25,7 +25,7 @@ fn every_known_chart_installs_without_editing() {
         world.run(&[&INIT[..], &[&chart]].concat()).assert_exit(0);
         assert!(settings(&world).contains(&format!("ref: ../{chart}")), "{}", settings(&world));
         assert!(!read_file(&world, PROFILE_FILE).contains("# resources"));
-        world.run(&["check", "prodmq", "--offline"]).assert_exit(0);
+        world.run(&["plan", "prodmq", "--offline"]).assert_exit(0);
 
         let again = world.run(&[&INIT[..], &[&chart]].concat()).assert_exit(0);
         assert!(again.stdout.contains("is up to date"), "{again}");

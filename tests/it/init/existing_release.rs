@@ -152,7 +152,7 @@ fn finds_credentials_behind_env_from() {
 fn finds_own_profiles_in_parent_folders() {
     let world = World::new();
     let is_found_from = |dir: &str| {
-        let mut check = world.command(&["check", "--offline", "prodmq"]);
+        let mut check = world.command(&["plan", "--offline", "prodmq"]);
         check.current_dir(world.path(dir)).output().unwrap().status.success()
     };
     fs::create_dir_all(world.path("work/apps/shop/.git")).unwrap();

@@ -83,13 +83,14 @@ fn a_copy_of_the_defaults_shrinks_but_an_explicit_default_stays() {
 fn links_the_users_own_secret_even_if_it_is_missing() {
     let world = world();
     let flags = "--set auth.existingPasswordSecret=shop,auth.existingSecretPasswordKey=word";
-    let run = init(&world, flags).assert_exit(0);
+    init(&world, flags).assert_exit(0);
 
     let source = json!({"secret": {"name": "shop", "key": "word"}});
     assert_eq!(profile(&world)["credentials"]["password"], source);
     assert!(!read_file(&world, SECRETS_FILE).contains("\npassword:"));
+
+    let run = world.run(&["plan", "prodmq"]);
     assert!(run.stderr.contains("Secret `shop` was not found"), "{run}");
-    assert!(!run.stdout.contains("Next: mqctl install"), "{run}");
     assert!(run.output().contains("or remove `credentials.password`"), "{run}");
 
     let mut unlinked = profile(&world);
@@ -106,7 +107,9 @@ fn replaces_an_unusable_image_only_if_it_is_the_default() {
     assert_eq!(profile(&world)["image"], expected);
 
     let run = init(&world, "--replace --set image.repository=bitnami/rabbitmq").assert_exit(0);
+    assert!(!run.output().contains("Bitnami has withdrawn"), "risks are left to the plan: {run}");
     assert_eq!(profile(&world)["image"]["repository"], "docker.io/bitnami/rabbitmq");
+    let run = world.run(&["plan", "prodmq", "--offline"]).assert_exit(0);
     assert!(run.stderr.contains("Bitnami has withdrawn"), "{run}");
 
     init(&world, "--replace --set image.tag=3.8.2").assert_exit(65);
@@ -195,12 +198,11 @@ fn a_live_release_is_taken_over_with_the_hinted_command() {
 }
 
 #[test]
-fn says_so_if_the_risks_could_not_be_checked() {
+fn accepts_a_chart_that_chokes_on_a_secret_reference() {
     let world = world();
     world.respond("helm template * <*mqctl-secret ldap*", 1, "", "Error: invalid password");
 
-    let run = init(&world, "--set ldap.enabled=true,ldap.bindpw=ldap-canary").assert_exit(0);
-    assert!(run.stderr.contains("could not check the chart's objects for risks"), "{run}");
+    init(&world, "--set ldap.enabled=true,ldap.bindpw=ldap-canary").assert_exit(0);
 }
 
 #[test]

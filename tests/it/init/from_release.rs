@@ -41,24 +41,6 @@ fn canaries(world: &World, run: &Transcript) {
 }
 
 #[test]
-fn a_chart_that_looks_up_the_new_secret_is_checked_once_it_exists() {
-    const DRY_RUN: &str = "helm upgrade *--dry-run*";
-    const WRITE_SECRET: &str = "kubectl * apply --server-side * --field-manager mqctl *";
-    let rendered = serde_json::json!({"manifest": stable().manifest("prodmq-mqctl-credentials")});
-
-    for finds_secret in [true, false] {
-        let world = installed_by_helm(&stable());
-        if finds_secret {
-            world.respond_after(WRITE_SECRET, DRY_RUN, 0, &rendered.to_string(), "");
-        }
-        world.respond(DRY_RUN, 1, "", "Error: PASSWORDS ERROR");
-
-        let run = world.run(&IMPORT_STABLE).assert_exit(0);
-        assert_eq!(run.stderr.contains("PASSWORDS ERROR"), !finds_secret, "{run}");
-    }
-}
-
-#[test]
 fn creates_a_profile_from_a_stable_release() {
     let world = installed_by_helm(&stable());
     let run = world.run(&[&IMPORT_STABLE[..], &["-vv"]].concat()).assert_exit(0);
@@ -107,14 +89,13 @@ fn creates_a_profile_from_a_stable_release() {
     stderr |    0.0s Wrote profiles/.gitignore
     stderr |    0.0s Wrote prodmq.secrets.yaml
     stderr |    0.0s Wrote Secret prodmq-mqctl-credentials
-    1. reads helm get manifest prodmq HELM_TARGET
-    2. reads helm get manifest prodmq --revision 1 HELM_TARGET
-    3. reads helm get values prodmq --revision 1 --output json --all HELM_TARGET
-    4. reads helm get values prodmq --revision 1 --output json HELM_TARGET
-    5. reads helm history prodmq --output json HELM_TARGET
-    6. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
-    7. reads helm list --output json (in any state) HELM_TARGET
-    8. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
+    1. reads helm get manifest prodmq --revision 1 HELM_TARGET
+    2. reads helm get values prodmq --revision 1 --output json --all HELM_TARGET
+    3. reads helm get values prodmq --revision 1 --output json HELM_TARGET
+    4. reads helm history prodmq --output json HELM_TARGET
+    5. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
+    6. reads helm list --output json (in any state) HELM_TARGET
+    7. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
       < {
       <   "fullnameOverride": "prodmq",
       <   "image": {
@@ -142,7 +123,7 @@ fn creates_a_profile_from_a_stable_release() {
       <     "type": "LoadBalancer"
       <   }
       < }
-    9. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
+    8. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
       < {
       <   "fullnameOverride": "prodmq",
       <   "image": {
@@ -160,6 +141,31 @@ fn creates_a_profile_from_a_stable_release() {
       <   "rabbitmq": {
       <     "existingErlangSecret": "prodmq-mqctl-credentials",
       <     "existingPasswordSecret": "prodmq-mqctl-credentials",
+      <     "plugins": "rabbitmq_management",
+      <     "username": "user"
+      <   },
+      <   "replicas": 3,
+      <   "service": {
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    9. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
+      < {
+      <   "fullnameOverride": "prodmq",
+      <   "image": {
+      <     "debug": true,
+      <     "registry": "docker.io",
+      <     "repository": "library/rabbitmq",
+      <     "tag": "4.3.8-management"
+      <   },
+      <   "persistence": {
+      <     "size": "8Gi"
+      <   },
+      <   "rabbitmq": {
+      <     "erlangCookie": "CANARYCOOKIE0123456789",
+      <     "existingErlangSecret": "prodmq-mqctl-credentials",
+      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
+      <     "password": "canary-password-0123456789",
       <     "plugins": "rabbitmq_management",
       <     "username": "user"
       <   },
@@ -182,11 +188,8 @@ fn creates_a_profile_from_a_stable_release() {
       <   },
       <   "rabbitmq": {
       <     "erlangCookie": "CANARYCOOKIE0123456789",
-      <     "existingErlangSecret": "prodmq-mqctl-credentials",
-      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
       <     "password": "canary-password-0123456789",
-      <     "plugins": "rabbitmq_management",
-      <     "username": "user"
+      <     "plugins": "rabbitmq_management"
       <   },
       <   "replicas": 3,
       <   "service": {
@@ -198,8 +201,6 @@ fn creates_a_profile_from_a_stable_release() {
       <   "fullnameOverride": "prodmq",
       <   "image": {
       <     "debug": true,
-      <     "registry": "docker.io",
-      <     "repository": "library/rabbitmq",
       <     "tag": "4.3.8-management"
       <   },
       <   "persistence": {
@@ -235,100 +236,13 @@ fn creates_a_profile_from_a_stable_release() {
       <     "type": "LoadBalancer"
       <   }
       < }
-    13. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
-      < {
-      <   "fullnameOverride": "prodmq",
-      <   "image": {
-      <     "debug": true,
-      <     "tag": "4.3.8-management"
-      <   },
-      <   "persistence": {
-      <     "size": "8Gi"
-      <   },
-      <   "rabbitmq": {
-      <     "erlangCookie": "CANARYCOOKIE0123456789",
-      <     "password": "canary-password-0123456789",
-      <     "plugins": "rabbitmq_management"
-      <   },
-      <   "replicas": 3,
-      <   "service": {
-      <     "type": "LoadBalancer"
-      <   }
-      < }
-    14. reads helm upgrade --install prodmq ./charts/stable-like --disable-openapi-validation --values - --dry-run --output json HELM_TARGET
-      < {
-      <   "fullnameOverride": "prodmq",
-      <   "image": {
-      <     "debug": true,
-      <     "registry": "docker.io",
-      <     "repository": "library/rabbitmq",
-      <     "tag": "4.3.8-management"
-      <   },
-      <   "livenessProbe": {
-      <     "initialDelaySeconds": 600
-      <   },
-      <   "persistence": {
-      <     "size": "8Gi"
-      <   },
-      <   "rabbitmq": {
-      <     "existingErlangSecret": "prodmq-mqctl-credentials",
-      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
-      <     "plugins": "rabbitmq_management",
-      <     "username": "user"
-      <   },
-      <   "replicas": 3,
-      <   "service": {
-      <     "type": "LoadBalancer"
-      <   }
-      < }
-    15. reads helm upgrade --install prodmq ./charts/stable-like --disable-openapi-validation --values - --dry-run --output json HELM_TARGET
-      < {
-      <   "fullnameOverride": "prodmq",
-      <   "image": {
-      <     "debug": true,
-      <     "registry": "docker.io",
-      <     "repository": "library/rabbitmq",
-      <     "tag": "4.3.8-management"
-      <   },
-      <   "livenessProbe": {
-      <     "initialDelaySeconds": 600
-      <   },
-      <   "persistence": {
-      <     "size": "8Gi"
-      <   },
-      <   "rabbitmq": {
-      <     "existingErlangSecret": "prodmq-mqctl-credentials",
-      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
-      <     "plugins": "rabbitmq_management",
-      <     "username": "user"
-      <   },
-      <   "replicas": 3,
-      <   "service": {
-      <     "type": "LoadBalancer"
-      <   }
-      < }
-    16. reads kubectl TARGET apply --server-side '--dry-run=server' '--force-conflicts=false' '--validate=false' --field-manager helm --filename -
-      < {
-      <   "apiVersion": "v1",
-      <   "items": [],
-      <   "kind": "List"
-      < }
-    17. reads kubectl TARGET apply --server-side '--dry-run=server' '--force-conflicts=true' '--validate=false' --field-manager helm --filename -
-      < {
-      <   "apiVersion": "v1",
-      <   "items": [],
-      <   "kind": "List"
-      < }
-    18. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
-    19. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
-    20. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
-    21. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
-    22. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
-    23. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
-    24. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
-    25. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+    13. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    14. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    15. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
+    16. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
+    17. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
-    26. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+    18. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
       < {
       <   "apiVersion": "v1",
       <   "data": {
@@ -356,8 +270,8 @@ fn creates_a_profile_from_a_stable_release() {
       <   },
       <   "type": "Opaque"
       < }
-    27. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.8-management'
-    28. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    19. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.8-management'
+    20. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     wrote work/profiles/.gitignore (644)
     wrote work/profiles/prodmq.secrets.yaml (600)

@@ -63,7 +63,7 @@ fn rejects_node_ports_outside_the_allowed_range() {
         "bitnami",
         ", service: {type: NodePort, nodePorts: {amqp: '35600'}}",
     );
-    for command in [&["check", "--offline", "prodmq"][..], &["plan", "prodmq"]] {
+    for command in [&["plan", "--offline", "prodmq"][..], &["plan", "prodmq"]] {
         let run = world.run(command).assert_exit(0);
         assert!(
             run.to_string().contains("`values.service.nodePorts.amqp`: node port 35600 is outside"),
@@ -92,7 +92,7 @@ fn ignores_policies_of_another_namespace() {
 fn checks_the_values_schema_without_helm() {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}image: {{tag: 3.13.7-management-alpine}}\nvalues: {{users: [{{secret: orders, passwordKey: AMQP_PASSWORD}}]}}\n"));
-    let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(65);
+    let run = world.run(&["plan", "--offline", "prodmq"]).assert_exit(65);
     assert!(run.calls.iter().all(|call| call.program == "git"), "{run}");
     assert!(
         run.stderr.contains("`values.users`   unknown key; ")
@@ -122,7 +122,7 @@ fn warns_about_a_listener_without_a_service_port() {
     let world = with_tls();
     world.respond("helm template *", 0, &manifest, "");
 
-    let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(0);
+    let run = world.run(&["plan", "--offline", "prodmq"]).assert_exit(0);
     assert!(
         run.stderr.contains("reach port 15676 (https/web-mqtt): no Service leads to it"),
         "{run}"

@@ -1,7 +1,6 @@
 //! `mqctl install`: the processes, their order and input, and the output.
 
 mod admission;
-mod check;
 mod ownership;
 mod resume;
 

@@ -578,7 +578,7 @@ fn plans_without_helm_warn_about_a_withdrawn_image() {
 
 #[test]
 fn an_offline_check_runs_the_rules() {
-    const CHECK: [&str; 3] = ["check", "--offline", "prodmq"];
+    const CHECK: [&str; 3] = ["plan", "--offline", "prodmq"];
 
     let world = World::new();
     use_external_chart(&world, "bitnami", "");

@@ -7,6 +7,7 @@ mod layout;
 mod lint;
 mod lint_secrets;
 mod properties;
+mod readiness;
 mod rollout;
 
 use insta::assert_snapshot;

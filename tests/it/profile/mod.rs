@@ -16,7 +16,7 @@ use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
-const CHECK: [&str; 3] = ["check", "--offline", "prodmq"];
+const CHECK: [&str; 3] = ["plan", "--offline", "prodmq"];
 
 /// Checks that no cluster was contacted and no secret was printed.
 #[track_caller]
@@ -32,12 +32,12 @@ fn accepts_a_valid_profile() {
     let run = offline(World::with_secrets().run(&CHECK)).assert_exit(0);
     assert!(run.calls.is_empty(), "without a git on PATH nobody is started: {run}");
     assert_snapshot!(run.output(), @"
-    $ mqctl check --offline prodmq   [exit 0]
+    $ mqctl plan --offline prodmq   [exit 0]
     profiles/prodmq.yaml           ok
     profiles/prodmq.secrets.yaml   ok: Erlang cookie and password
     ");
     assert_snapshot!(offline(World::new().run(&CHECK)).assert_exit(0).output(), @"
-    $ mqctl check --offline prodmq   [exit 0]
+    $ mqctl plan --offline prodmq   [exit 0]
     profiles/prodmq.yaml           ok
     profiles/prodmq.secrets.yaml   no secrets yet
     ");
@@ -47,15 +47,15 @@ fn accepts_a_valid_profile() {
 fn checks_a_profile_by_path() {
     let world = World::new();
     world.write("work/shop.yaml", &format!("{PROFILE}replicas: 4\n"));
-    assert_snapshot!(offline(world.run(&["check", "--offline", "--profile", "shop.yaml"])).assert_exit(0).output(), @"
-    $ mqctl check --offline --profile shop.yaml   [exit 0]
+    assert_snapshot!(offline(world.run(&["plan", "--offline", "--profile", "shop.yaml"])).assert_exit(0).output(), @"
+    $ mqctl plan --offline --profile shop.yaml   [exit 0]
     shop.yaml           ok
     shop.secrets.yaml   no secrets yet
     warning: `replicas`: 4 brokers tolerate no more failures than 3; use an odd number
     ");
-    let run = offline(world.run(&["check", "--offline"])).assert_exit(0);
+    let run = offline(world.run(&["plan", "--offline"])).assert_exit(0);
     assert!(run.stderr.contains("Using the only profile"), "{run}");
-    let run = offline(world.run(&["check", "--offline", "prodmp"])).assert_exit(65);
+    let run = offline(world.run(&["plan", "--offline", "prodmp"])).assert_exit(65);
     assert!(run.stderr.contains("did you mean `prodmq`?"), "{run}");
 }
 
@@ -73,7 +73,7 @@ fn mistaken() -> World {
 fn reports_all_problems() {
     let run = offline(mistaken().run(&CHECK)).assert_exit(65);
     assert_snapshot!(run, @r"
-    $ mqctl check --offline prodmq   [exit 65]
+    $ mqctl plan --offline prodmq   [exit 65]
     stderr | error: `profiles/prodmq.secrets.yaml` is readable by other users
     stderr | `profiles/prodmq.secrets.yaml` is tracked by Git, so anyone with access to the repository can read its secrets
     stderr | profiles/prodmq.yaml has 2 errors
@@ -182,14 +182,14 @@ fn tries_sources_without_showing_secrets() {
     let run = world.run(&check).assert_exit(65);
     assert!(run.calls.is_empty() && !run.to_string().contains(COOKIE), "{run}");
     assert_snapshot!(run.output(), @"
-    $ mqctl check --offline prodmq --allow-commands   [exit 65]
+    $ mqctl plan --offline prodmq --allow-commands   [exit 65]
     error: `credentials.password`: cannot read `profiles/none.txt`: No such file or directory (os error 2)
     ");
     world.write("work/profiles/none.txt", PASSWORD);
     let run = world.run(&check).assert_exit(0);
     assert!(!run.to_string().contains(COOKIE) && !run.to_string().contains(PASSWORD), "{run}");
     assert_snapshot!(run.output(), @"
-    $ mqctl check --offline prodmq --allow-commands   [exit 0]
+    $ mqctl plan --offline prodmq --allow-commands   [exit 0]
     profiles/prodmq.yaml           ok
     profiles/prodmq.secrets.yaml   no secrets yet
     credentials.erlangCookie       command `/bin/sh`: ok

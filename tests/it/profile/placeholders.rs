@@ -32,7 +32,7 @@ fn rejects_unresolved_references_in_the_profile() {
     ");
     let accepted = "format: 1\nnamespace: rabbitmq\ncredentials: {password: {command: [/bin/sh, -c, 'echo ${HOME}']}}\n";
     assert_eq!(
-        with_profile(accepted).run(&["check", "--offline", "prodmq", "--no-sources"]).code,
+        with_profile(accepted).run(&["plan", "--offline", "prodmq", "--no-sources"]).code,
         Some(0)
     );
 }
@@ -51,7 +51,7 @@ fn rejects_unresolved_references_in_the_secrets_file() {
         world.write(SECRETS_FILE, &format!("erlangCookie: {cookie}\npassword: {password}\n"));
         let mode = std::fs::Permissions::from_mode(0o600);
         std::fs::set_permissions(world.path(SECRETS_FILE), mode).unwrap();
-        for command in [&["check", "--offline", "prodmq"][..], &INSTALL] {
+        for command in [&["plan", "--offline", "prodmq"][..], &INSTALL] {
             let run = world.run(command);
             assert_eq!(run.code, Some(65), "{run}");
             run.assert_unchanged();
@@ -70,7 +70,7 @@ fn rejects_unresolved_references_from_a_source() {
     );
     let run = world.run_with(
         ("MQ_PASSWORD", "ref+vault://team/mq#/password"),
-        &["check", "--offline", "prodmq"],
+        &["plan", "--offline", "prodmq"],
     );
     assert_eq!(run.code, Some(65), "{run}");
     assert!(run.stderr.contains("it is an unresolved reference or variable"), "{run}");
@@ -93,7 +93,7 @@ fn warns_about_variables_in_chart_values() {
     let fields = "configuration: cluster_name = ${NAME}\nvalues: {podAnnotations: {env: $STAGE}}\n";
     let world = with_profile(&format!("{PROFILE}{fields}"));
 
-    for command in [["check", "prodmq", "--offline"], ["install", "prodmq", "--dry-run"]] {
+    for command in [["plan", "prodmq", "--offline"], ["install", "prodmq", "--dry-run"]] {
         let output = world.run(&command).assert_exit(0).output();
         assert!(output.contains("`configuration`: nothing expands `${NAME}`"), "{output}");
         assert!(output.contains("podAnnotations.env`: nothing expands `$STAGE`"), "{output}");

@@ -236,7 +236,7 @@ fn removes_secret_variables_from_child_processes() {
         .unwrap();
         std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
     }
-    for args in [&INSTALL[..], &["check", "--offline", "prodmq"]] {
+    for args in [&INSTALL[..], &["plan", "--offline", "prodmq"]] {
         world.run_with(("RABBITMQ_PASSWORD", PASSWORD), args);
         let seen = std::fs::read_to_string(world.path("seen")).unwrap();
         assert!(seen.starts_with("show ") && !seen.contains(PASSWORD), "{args:?}: {seen}");

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
-const CHECK: [&str; 3] = ["check", "--offline", "prodmq"];
+const CHECK: [&str; 3] = ["plan", "--offline", "prodmq"];
 
 fn with_values(values: &str) -> World {
     let world = World::new();

@@ -69,11 +69,6 @@ fn check_plan_and_upgrade_name_a_misspelled_secret() {
     ");
     assert_eq!(world.run(&PLAN).assert_exit(78).stderr, upgrade.stderr);
 
-    let report = world.run(&["check", "prodmq", "-o", "json"]).assert_exit(1).json();
-    let check = &report["checks"][5];
-    assert_eq!((&check["name"], &check["status"]), (&json!("references"), &json!("failed")));
-    assert!(upgrade.stderr.contains(check["message"].as_str().unwrap()), "{check}");
-
     world.object("secret.ldap", &with_key("Secret", "ldap", "token"));
     world.run(&UPGRADE).assert_exit(0);
 }

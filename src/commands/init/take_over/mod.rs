@@ -8,8 +8,7 @@ use anyhow::Result;
 use super::chart::NamedChart;
 use super::convert::comparison::ComparisonInput;
 use super::convert::to_profile::{Converter, ImportedProfile};
-use super::next_command::{ClusterCheck, NextCommand};
-use super::{InitArgs, may_replace, questions};
+use super::{InitArgs, may_replace, questions, value_checks};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{ChartRef, ChartRequest, LookupError};
 use crate::context::Context;
@@ -126,7 +125,6 @@ fn import(
     let local = credentials::local(context, &release.profile)?;
     let mut state = read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
     require_same_user(release, &state)?;
-    let is_first_run = state.secret.is_none();
 
     let mut warnings = checks::warnings(snapshot);
     warnings.extend(resized_volume(&release.profile, &state));
@@ -171,18 +169,10 @@ fn import(
     })?;
 
     let release = &chart.release(&drafts[chosen].profile, context)?;
-    let next = NextCommand { context, verb: "upgrade", release, secrets: &secrets };
-    next.check_values(args, &snapshot.installation.given, &mut plan)?;
-    // Otherwise the check would trip over the very Secret that this plan corrects.
-    let is_postponed = is_first_run
-        && snapshot.is_deployed
-        && next.check_cluster(&mut plan)? == ClusterCheck::NeedsSecret;
+    let given = &snapshot.installation.given;
+    plan.warnings.extend(value_checks::check_effect(args, context, release, &secrets, given)?);
 
-    let exit_code = context.run_plan(plan.with_secrets(&mut secrets.duplicate()))?;
-    if is_postponed && exit_code.is_done() && !context.globals.dry_run {
-        next.check_cluster_afterward()?;
-    }
-    Ok(exit_code)
+    context.run_plan(plan.with_secrets(&mut secrets))
 }
 
 pub(super) fn parse_release_name(name: &str) -> Result<String, Failure> {

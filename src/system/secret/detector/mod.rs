@@ -1,4 +1,4 @@
-//! Detects secrets in keys and strings. `plan`, `export`, `check --offline` and `init
+//! Detects secrets in keys and strings. `plan`, `export` and `init
 //! --from-release` all use these rules. When in doubt, they treat the text as secret.
 
 use std::sync::LazyLock;

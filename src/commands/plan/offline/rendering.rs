@@ -1,6 +1,7 @@
-//! The checks that a plan makes on the rendered chart, for `init` and `check --offline`.
+//! The checks that a plan makes on the rendered chart, as far as they work without a cluster.
 
 use anyhow::Result;
+use serde_json::Value;
 
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
@@ -16,33 +17,31 @@ use crate::text::Text;
 use crate::text::printable::one_line;
 
 #[derive(Default)]
-pub(crate) struct RenderingCheck {
-    pub(crate) risks: Vec<Finding>,
-    pub(crate) refusal: Option<Failure>,
+pub(super) struct RenderingCheck {
+    /// Empty if the chart wasn't rendered.
+    pub(super) objects: Vec<Value>,
+    pub(super) risks: Vec<Finding>,
+    pub(super) refusal: Option<Failure>,
     /// Warnings about listeners that clients couldn't reach.
-    pub(crate) unreachable: Vec<Text>,
+    pub(super) unreachable: Vec<Text>,
     /// Why the chart wasn't rendered. That's no error, since it may need a cluster or a network.
     unrendered: Option<String>,
-    is_rejected: bool,
 }
 
 impl RenderingCheck {
-    pub(crate) fn run(
-        context: &Context,
-        release: &Release,
-        state: &ClusterState,
-        secrets: &SecretStore,
-    ) -> Result<Self> {
+    pub(super) fn run(context: &Context, release: &Release, secrets: &SecretStore) -> Result<Self> {
         let profile = &release.profile;
+        let state = &ClusterState::default();
 
-        // Without values or exposed ports, the built-in chart has nothing to report.
+        // Without values or exposed ports, the built-in chart has no risks. Only the production
+        // checklist needs its objects.
         let is_default = profile.values.is_empty() && profile.expose.is_none();
-        let source = if profile.uses_embedded_chart() && is_default {
+        let source = if profile.uses_embedded_chart() && is_default && context.globals.verbose == 0
+        {
             ObjectSource::ByHelm(Vec::new())
         } else {
             render_objects(context, release, state)?
         };
-        let is_rejected = matches!(source, ObjectSource::Refused(_));
         let (objects, unrendered) = match source {
             ObjectSource::ByHelm(objects) => (objects, None),
             ObjectSource::ByNames => (Vec::new(), Some("Helm is not installed".to_owned())),
@@ -56,18 +55,13 @@ impl RenderingCheck {
         };
         risks.extend(first_user::left_out(profile, state, &objects, secrets));
 
-        let revision = RenderedRelease::new(objects);
+        let revision = RenderedRelease::new(objects.clone());
         let refusal = ClosedPort::refusal(&ClosedPort::predict(release, &revision), profile);
         let unreachable = ports::of_chart(release, &revision);
-        Ok(Self { risks, refusal, unreachable, unrendered, is_rejected })
+        Ok(Self { objects, risks, refusal, unreachable, unrendered })
     }
 
-    /// Helm's error, if it read the chart but couldn't render it.
-    pub(crate) fn rejection(&self) -> Option<&str> {
-        if self.is_rejected { self.unrendered.as_deref() } else { None }
-    }
-
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub(super) fn warning(&self) -> Option<String> {
         let reason = one_line(self.unrendered.as_ref()?);
         Some(format!("could not check the chart's objects for risks: {reason}"))
     }

@@ -1,4 +1,4 @@
-//! Offline checks for a profile, its secrets file and its secret sources.
+//! `mqctl plan --offline`: checks a profile, its secrets and its definitions without a cluster.
 
 use std::path::{Path, PathBuf};
 
@@ -6,7 +6,7 @@ use anyhow::Result;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::CheckArgs;
+use super::PlanArgs;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::context::Context;
 use crate::definitions::{CheckedDefinitions, DefinitionsFile};
@@ -15,8 +15,6 @@ use crate::diagnosis::forecast::lint;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::{self, SourceCheck};
-use crate::live::state::ClusterState;
-use crate::operations::profile_file::rendering::RenderingCheck;
 use crate::profile::{self, LoadError, Profile, Release, secret_variables, unexpanded};
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::yaml::Diagnostic;
@@ -26,35 +24,15 @@ use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 use crate::ui::prompt::Interactivity;
+use production::Gap;
+use rendering::RenderingCheck;
 
-/// Checks the files of a profile whose chart has been read, and warns about its dead values.
-///
-/// # Errors
-/// Combines all problems in the files.
-pub(super) fn require_valid(profile: &Profile, args: &CheckArgs, context: &Context) -> Result<()> {
-    let check = ProfileCheck::new(profile.path.clone(), args, context);
-    if let Some(failure) = check.failure() {
-        return Err(failure.into());
-    }
+mod production;
+mod rendering;
 
-    let dead = dead_values::find(&context.tools, profile, &check.secrets?);
-    dead_values::warnings(profile, &dead).into_iter().for_each(output::print_warning);
-    Ok(())
-}
-
-/// `mqctl check --offline`
-pub(super) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
-    let path = context.profile_path(args.name.as_deref())?;
-    let mut check = ProfileCheck::new(path, args, context);
-    check.dead_values = check.find_dead_values(context);
-    if let Ok(profile) = &check.profile {
-        let target = profile.target(None, profile.context.clone(), None);
-        let release = Release::new(profile.clone(), target);
-        let no_secrets = SecretStore::default();
-        let secrets = check.secrets.as_ref().unwrap_or(&no_secrets);
-        check.rendering =
-            RenderingCheck::run(context, &release, &ClusterState::default(), secrets)?;
-    }
+pub(super) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
+    let path = context.profile_path(args.upgrade.name.as_deref())?;
+    let check = ProfileCheck::run(path, args, context)?;
     context.stop_if_interrupted()?;
     let failure = check.failure();
 
@@ -90,6 +68,8 @@ struct ProfileCheck {
     in_git: Option<git::FileStatus>,
     rendering: RenderingCheck,
     dead_values: Vec<DeadValue>,
+    /// `None` without `-v`.
+    production_gaps: Option<Vec<Gap>>,
 }
 
 /// Something that makes the check fail.
@@ -99,7 +79,7 @@ struct Problem {
 }
 
 impl ProfileCheck {
-    fn new(path: PathBuf, args: &CheckArgs, context: &Context) -> Self {
+    fn run(path: PathBuf, args: &PlanArgs, context: &Context) -> Result<Self> {
         let tools = &context.tools;
         let lookup = ChartLookup {
             tools,
@@ -113,7 +93,7 @@ impl ProfileCheck {
         let mut definitions = None;
         if let Ok(profile) = &profile {
             if !args.no_sources {
-                sources = credentials::try_sources(context, profile, !args.offline);
+                sources = credentials::try_sources(context, profile);
             }
             definitions = DefinitionsFile::from_profile(profile)
                 .map(|file| (file.file.clone(), file.examine(profile)));
@@ -127,8 +107,7 @@ impl ProfileCheck {
         let in_git = git::FileStatus::read(tools.run(&git::status(&secrets_path)))
             .filter(|_| !sops::is_encrypted(&secrets_path));
 
-        let dead_values = Vec::new();
-        Self {
+        let mut check = Self {
             path,
             profile,
             secrets_path,
@@ -137,8 +116,27 @@ impl ProfileCheck {
             definitions,
             in_git,
             rendering: RenderingCheck::default(),
-            dead_values,
+            dead_values: Vec::new(),
+            production_gaps: None,
+        };
+        check.dead_values = check.find_dead_values(context);
+        check.render_chart(context)?;
+        Ok(check)
+    }
+
+    fn render_chart(&mut self, context: &Context) -> Result<()> {
+        let Ok(profile) = &self.profile else { return Ok(()) };
+        let target = profile.target(None, profile.context.clone(), None);
+        let release = Release::new(profile.clone(), target);
+
+        let no_secrets = SecretStore::default();
+        let secrets = self.secrets.as_ref().unwrap_or(&no_secrets);
+        self.rendering = RenderingCheck::run(context, &release, secrets)?;
+
+        if context.globals.verbose > 0 {
+            self.production_gaps = Some(production::gaps(&release, &self.rendering.objects));
         }
+        Ok(())
     }
 
     /// Only this check needs a remote chart's files, so failing to get them is just a warning.
@@ -268,7 +266,13 @@ impl ProfileCheck {
                 format!("{}: {result}", check.source),
             ]);
         }
-        Table::new(rows).into()
+
+        let mut page = Page::from(Table::new(rows));
+        if let Some(gaps) = &self.production_gaps {
+            page.blank();
+            page.append(production::page(gaps));
+        }
+        page
     }
 
     fn document(&self) -> ProfileCheckDocument<'_> {
@@ -309,6 +313,7 @@ impl ProfileCheck {
             warnings: self.warnings().into_iter().chain(risks).collect(),
             definitions,
             sources: sources.collect(),
+            production_gaps: self.production_gaps.as_deref(),
             secrets_file: SecretsFileCheck {
                 path: &self.secrets_path,
                 contents: self.stored_secrets().into_iter().map(SecretKind::key).collect(),
@@ -326,7 +331,7 @@ fn source_error(check: &SourceCheck) -> Option<String> {
     }
 }
 
-/// The result of `check --offline`.
+/// The result of `plan --offline`.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename = "ProfileCheck", rename_all = "camelCase")]
 pub(crate) struct ProfileCheckDocument<'a> {
@@ -337,6 +342,9 @@ pub(crate) struct ProfileCheckDocument<'a> {
     definitions: Option<DefinitionsFileCheck<'a>>,
     sources: Vec<CheckedSource<'a>>,
     secrets_file: SecretsFileCheck<'a>,
+    /// Recommendations that don't affect `ok`. `None` without `-v`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    production_gaps: Option<&'a [Gap]>,
 }
 
 impl Document for ProfileCheckDocument<'_> {}

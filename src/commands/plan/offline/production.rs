@@ -7,14 +7,14 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::chart::ChartRef;
-use crate::diagnosis::forecast::lint;
 use crate::kube::objects::Service;
 use crate::live::references;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::{Profile, Release};
+use crate::system::conf;
 use crate::system::units::parse_bytes;
-use crate::system::{conf, yaml};
-use crate::text::Text;
+use crate::text::{Style, Text, text};
+use crate::ui::page::Page;
 
 /// Source: RabbitMQ documentation, Production Deployment Guidelines, "Minimum Hardware
 /// Requirements".
@@ -26,24 +26,36 @@ const TOTAL_MEMORY: &str = "total_memory_available_override_value";
 #[derive(Serialize, JsonSchema)]
 #[serde(rename = "ProductionGap")]
 pub(super) struct Gap {
-    pub(super) message: String,
+    message: String,
     /// Usually a line to add to the profile.
-    pub(super) fix: Text,
+    fix: Text,
 }
 
 /// Returns the gaps, most serious first. `objects` is the profile's rendered chart.
 pub(super) fn gaps(release: &Release, objects: &[Value]) -> Vec<Gap> {
     let profile = &release.profile;
-    let risks = lint::of_profile(release, objects).into_iter();
 
-    let mut gaps: Vec<Gap> =
-        risks.map(|risk| Gap { message: risk.title, fix: Text::from(&risk.fix) }).collect();
-    gaps.extend(replication(profile));
+    let mut gaps = replication(profile);
     gaps.extend(memory(release, objects));
     gaps.extend(unseen_memory_limit(release, objects));
     gaps.extend(tls(profile, objects));
-    gaps.extend(safeguards(release));
+    gaps.extend(safeguards(profile));
     gaps
+}
+
+pub(super) fn page(gaps: &[Gap]) -> Page {
+    let mut page = Page::new();
+    if gaps.is_empty() {
+        page.line("This profile covers the production checklist.");
+        return page;
+    }
+
+    page.line("Before you use this profile in production:");
+    for gap in gaps {
+        page.fact("  - ", &gap.message);
+        page.fact(text!["    ", Style::Label.text("fix:"), " "], &gap.fix);
+    }
+    page
 }
 
 fn gap(message: impl Into<String>, setting: &str) -> Gap {
@@ -163,8 +175,7 @@ fn tls(profile: &Profile, objects: &[Value]) -> Option<Gap> {
 }
 
 /// The gaps that let a simple mistake turn into data loss.
-fn safeguards(release: &Release) -> Vec<Gap> {
-    let Release { profile, target, .. } = release;
+fn safeguards(profile: &Profile) -> Vec<Gap> {
     let mut gaps = Vec::new();
 
     if profile.backup.repository.is_none() {
@@ -173,15 +184,15 @@ fn safeguards(release: &Release) -> Vec<Gap> {
     if !profile.protected {
         gaps.push(gap("a script can delete the data without asking anyone", "protected: true"));
     }
-    if let (None, Some(context)) = (&profile.context, &target.context) {
+    if profile.context.is_none() {
         let message = "commands act on whichever kube context happens to be current";
-        gaps.push(gap(message, &format!("context: {}", yaml::scalar(context))));
+        gaps.push(gap(message, "context: NAME"));
     }
 
     if !profile.pins_version() {
         let version = profile.image.tag.trim_end_matches("-management");
-        let message =
-            "the RabbitMQ version isn't pinned, so a new installation may get another one";
+        let message = "the RabbitMQ version isn't pinned, so a new installation may get another \
+                       one; if the release is installed, pin the version that it runs";
         gaps.push(gap(message, &format!("version: {version}")));
     }
     gaps
