@@ -25,6 +25,7 @@ const DOCUMENTS: &[fn(&mut SchemaGenerator) -> Schema] = &[
     document::<explain::Codes<'_>>,
     document::<connect::ConnectionDocument<'_>>,
     document::<credentials::show::CredentialsDocument<'_>>,
+    document::<credentials::show::ClientCredential<'_>>,
     document::<definitions::diff::DiffDocument>,
     document::<definitions::DefinitionsExport<'_>>,
     document::<explain::pasted::Explanation>,

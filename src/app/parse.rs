@@ -24,13 +24,29 @@ pub fn parse() -> Result<Cli, clap::Error> {
     let names = command.get_subcommands().map(|command| command.get_name().to_owned());
     command_name::set_commands(names.collect());
 
-    let matches = command.try_get_matches_from_mut(args_os()).map_err(reword)?;
+    let matches = command
+        .try_get_matches_from_mut(args_os())
+        .or_else(|error| parse_as_list(&error).ok_or_else(|| reword(error)))?;
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
 
     let commands = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());
     cli.globals.command = commands.map(|(name, _)| name).collect::<Vec<_>>().join(" ");
     cli.globals.omitted_name = super::omitted_name(&cli.command);
     Ok(cli)
+}
+
+/// Reads `queues NAME` as `queues list NAME`, and likewise for `clients`.
+fn parse_as_list(error: &clap::Error) -> Option<clap::ArgMatches> {
+    if error.kind() != ErrorKind::InvalidSubcommand {
+        return None;
+    }
+
+    let mut words: Vec<_> = args_os().collect();
+    let noun = words.iter().position(|word| word == "queues" || word == "clients")?;
+    words.insert(noun + 1, "list".into());
+
+    let matches = parser().try_get_matches_from(words).ok()?;
+    matches!(matches.subcommand_name(), Some("queues" | "clients")).then_some(matches)
 }
 
 /// Swaps in our own help and suggestions. The help is built only on this path, so it doesn't slow

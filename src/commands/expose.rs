@@ -12,6 +12,7 @@ use crate::diagnosis::forecast::drift::exposure::ExposeInput;
 use crate::engine::lease;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::Service;
 use crate::live::observe::permissions::{EXPOSE_PERMISSIONS, UNEXPOSE_PERMISSIONS};
 use crate::live::observe::{StateQuery, require_can_change, require_permissions};
 use crate::operations::expose::{open_users, planner, ports};
@@ -44,7 +45,9 @@ pub struct ExposeArgs {
     /// Request this address from the load balancer (default: any)
     #[arg(long, value_name = "IP", value_parser = ip)]
     pub ip: Option<IpAddr>,
-    /// Open this port (repeatable or comma-separated; default: amqp)
+    /// Open this port (repeatable or comma-separated; default: amqp, or amqps with TLS)
+    ///
+    /// Without this flag or `expose` in the profile, an existing Service keeps its ports.
     #[arg(long = "port", value_name = "PORT", value_delimiter = ',', value_parser = port())]
     pub ports: Vec<ExposedPort>,
     /// Allow only clients from this network (repeatable; default: all)
@@ -68,7 +71,8 @@ pub struct ExposeArgs {
 pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     let Release { profile, target, .. } = &release;
-    let exposure = desired_exposure(args, profile)?;
+    // Reject conflicting flags before contacting the cluster.
+    desired_exposure(args, profile, None)?;
     context.require_tools()?;
 
     let permissions = if args.remove { &UNEXPOSE_PERMISSIONS[..] } else { &EXPOSE_PERMISSIONS };
@@ -76,11 +80,8 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
     let state = lease::observe_when_free(context, &query)?;
     let release = state.release().clone();
     // A rehearsal must not claim the real release's address.
-    let exposure = if release.profile.rehearsal_of.is_some() {
-        desired_exposure(args, &release.profile)?
-    } else {
-        exposure
-    };
+    let profile = if release.profile.rehearsal_of.is_some() { &release.profile } else { profile };
+    let exposure = desired_exposure(args, profile, state.external.as_ref())?;
     let timeout = context.timeout_or(drift::exposure::LIMIT);
     let input = ExposeInput { release: &release, state: &state, exposure: &exposure, timeout };
 
@@ -97,10 +98,19 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
 }
 
 /// Merges the flags into the profile's `expose` settings. Flags take precedence.
-fn desired_exposure(args: &ExposeArgs, profile: &Profile) -> Result<Exposure> {
+fn desired_exposure(
+    args: &ExposeArgs,
+    profile: &Profile,
+    existing: Option<&Service>,
+) -> Result<Exposure> {
+    // Clients may be using the ports that are already open.
+    let open = existing.iter().flat_map(|service| &service.spec.ports);
+    let ports: Vec<ExposedPort> = open.filter_map(|port| port.name.parse().ok()).collect();
+
     let mut exposure = match &profile.expose {
         Some(exposure) => exposure.clone(),
-        None if profile.has_only_tls_listeners() => Exposure::with_tls(),
+        None if !ports.is_empty() => Exposure { ports, ..Exposure::default() },
+        None if profile.tls_secret().is_some() => Exposure::with_tls(),
         None => Exposure::default(),
     };
 

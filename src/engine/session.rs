@@ -24,6 +24,8 @@ use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
+use crate::kube::op::Effect;
+use crate::live::install_options;
 use crate::system::parallel;
 use crate::system::secret::SecretStore;
 use crate::text::{command_name, mqctl};
@@ -179,6 +181,9 @@ impl Context {
     /// The user lacks a permission, or a guard refuses the plan.
     pub(crate) fn check_plan(&self, plan: &Plan, secrets: &SecretStore) -> Result<Plan> {
         plan.require_permissions()?;
+        if plan.ops().any(|op| matches!(op.effect(), Effect::Deploys { .. })) {
+            install_options::require_supported_helm(&self.tools)?;
+        }
 
         let mut plan = plan.clone();
         kept_secrets::protect_from_uninstall(self, &mut plan)?;

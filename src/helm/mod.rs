@@ -1,9 +1,8 @@
 //! Builds Helm commands and parses their output. Functions that return a `CommandSpec` don't run
 //! anything; their comments describe what the command does.
 //!
-//! Helm 3.8 through 4.x accept the same arguments for all of this, and version differences are
-//! confined to this module. Helm 2 has no `list --filter`, and Helm 4 has no `list --all`, so each
-//! state is listed explicitly.
+//! Helm 3.13 through 4.x accept the same arguments for all of this, and version differences are
+//! confined to this module. Helm 4 has no `list --all`, so each state is listed explicitly.
 
 use std::path::Path;
 use std::time::Duration;
@@ -31,6 +30,9 @@ pub mod record_secrets;
 pub mod removed_apis;
 pub(crate) mod review;
 pub(crate) mod value_flags;
+
+/// The Helm versions that can deploy a release.
+pub(crate) const SUPPORTED: &str = "3.13 or later (except 4.0.0)";
 
 const ANY_STATE: [&str; 6] =
     ["--deployed", "--failed", "--pending", "--uninstalling", "--uninstalled", "--superseded"];
@@ -197,7 +199,7 @@ pub fn read_list(reply: &CommandOutput) -> Result<Option<HelmRelease>> {
 /// Same as `read_list`.
 pub fn read_list_of_all(reply: &CommandOutput) -> Result<Vec<HelmRelease>> {
     if !reply.success() && reply.stderr.contains("unknown flag: --filter") {
-        let text = "`helm` is Helm 2, but mqctl requires Helm 3.8 or later";
+        let text = "`helm` is Helm 2, but mqctl requires Helm 3.13 or later";
         let convert = Command::new(["helm", "2to3", "convert", "RELEASE"]);
         let hint = text!["install Helm 3 or 4, then convert the release: ", convert];
         return Err(Failure::new(ErrorKind::Unreachable, text).hint(hint).into());
@@ -290,7 +292,7 @@ pub fn for_helm_3(refused: &CommandSpec, reply: &CommandOutput) -> Option<Comman
         command.args.retain(|arg| arg != CLIENT_SIDE);
     }
 
-    // Older versions can't upgrade a release that was uninstalled with its history kept.
+    // Helm 3.13 can't upgrade a release that was uninstalled with its history kept.
     // Source: helm/helm#11553.
     if reply.stderr.contains("has no deployed releases")
         && let Some(limit) = command.args.iter().position(|arg| arg == "--history-max")
@@ -303,8 +305,6 @@ pub fn for_helm_3(refused: &CommandSpec, reply: &CommandOutput) -> Option<Comman
 
 /// Renders what `upgrade_install` would send, using the cluster's versions, and prints the release
 /// as JSON.
-///
-/// `--dry-run` is passed without a value, because Helm doesn't accept one before 3.13.
 pub fn dry_run(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) -> CommandSpec {
     let mut args = vec!["upgrade", "--install", &target.release];
     args.extend(chart.args());
@@ -318,18 +318,12 @@ pub fn needs_server_lookup(reply: &CommandOutput) -> bool {
     !reply.success() && reply.stderr.contains(PASSWORDS)
 }
 
-/// Lets the chart in a `dry_run` command look up objects in the cluster. Requires Helm 3.13 or
-/// later.
+/// Lets the chart in a `dry_run` command look up objects in the cluster.
 pub fn with_server_lookup(mut render: CommandSpec) -> CommandSpec {
     for arg in render.args.iter_mut().filter(|arg| *arg == "--dry-run") {
         "--dry-run=server".clone_into(arg);
     }
     render
-}
-
-/// Returns whether Helm is too old for `with_server_lookup`.
-pub fn lacks_server_lookup(reply: &CommandOutput) -> bool {
-    reply.stderr.contains("for \"--dry-run\" flag")
 }
 
 /// Returns whether Helm refused to import existing objects that don't belong to the release.
@@ -352,14 +346,14 @@ pub fn read_rendered(reply: &CommandOutput) -> Result<String> {
 
 /// Parses the release printed by a dry run or `helm status`.
 fn parse_release(reply: &CommandOutput) -> Option<Value> {
-    // Helm 4 warns on stderr; Helm 3.8 to 3.12 may print notes before the JSON.
+    // Helm may print notes before the JSON, such as the digest of a chart that it pulled.
     let start = reply.stdout.find('{')?;
     serde_json::from_str(&reply.stdout[start..]).ok()
 }
 
 /// The error for a failed dry run, if mqctl can describe it without quoting the chart.
 pub(crate) fn failure_without_chart_text(reply: &CommandOutput) -> Option<Failure> {
-    if reply.timed_out || lacks_server_lookup(reply) || reply.stderr.contains(PASSWORDS) {
+    if reply.timed_out || reply.stderr.contains(PASSWORDS) {
         return Some(rendering_failure(reply));
     }
 
@@ -368,13 +362,6 @@ pub(crate) fn failure_without_chart_text(reply: &CommandOutput) -> Option<Failur
 }
 
 fn rendering_failure(reply: &CommandOutput) -> Failure {
-    if lacks_server_lookup(reply) {
-        let text = "this chart reads its Secret from the cluster, which Helm versions before 3.13 \
-             cannot do in a dry run";
-        return Failure::before_changes(ErrorKind::Unreachable, text)
-            .hint("install Helm 3.13 or later");
-    }
-
     if reply.stderr.contains(PASSWORDS) {
         let text = "the chart could not find the password and Erlang cookie in its Secret \
              (PASSWORDS ERROR)";
@@ -398,6 +385,11 @@ fn chart_failure(command: &str, reply: &CommandOutput) -> Failure {
     let mut failure = kubectl::from_output(command, reply);
     if failure.kind == ErrorKind::Failed {
         failure.kind = ErrorKind::InvalidProfile;
+    }
+
+    // An unsupported Helm renders for a Kubernetes version that's much older than the cluster's.
+    if reply.stderr.contains("chart requires kubeVersion") {
+        return failure.hint(format!("if your cluster is newer than that, use Helm {SUPPORTED}"));
     }
     failure
 }

@@ -285,7 +285,7 @@ const MARKERS: [(Cause, &[&str]); 15] = [
             "\": eof",
         ],
     ),
-    (Cause::TooOld, &["unknown flag: ", "unknown shorthand flag"]),
+    (Cause::TooOld, &["unknown flag: ", "unknown shorthand flag", "for \"--dry-run\" flag"]),
 ];
 
 impl Cause {
@@ -400,7 +400,7 @@ impl Cause {
                  export TMPDIR=\"$HOME\"",
             ),
             Self::TooOld => failure.hint(text![
-                "mqctl requires at least Helm 3.8 and kubectl 1.22; check with: ",
+                "mqctl requires at least Helm 3.13 and kubectl 1.22; check with: ",
                 mqctl!["version"].offline()
             ]),
             // This is how kubectl words it. mqctl only applies the immutable fields of a StatefulSet

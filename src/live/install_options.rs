@@ -3,8 +3,8 @@
 use std::fmt;
 
 use anyhow::Result;
-use semver::Version;
 
+use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::kube::kubectl::{self, VersionInfo, Versions};
 use crate::kube::objects;
@@ -18,7 +18,7 @@ use crate::system::process::CommandOutput;
 const OLDEST_KUBECTL: MinorVersion = MinorVersion(1, 22);
 /// Matches `kubeVersion` in the built-in chart.
 const OLDEST_KUBERNETES: MinorVersion = MinorVersion(1, 25);
-const OLDEST_HELM: MinorVersion = MinorVersion(3, 8);
+const OLDEST_HELM: MinorVersion = MinorVersion(3, 13);
 
 /// The cluster's namespaces and StorageClasses, and anything that would block an install.
 #[derive(Debug, Default)]
@@ -102,7 +102,11 @@ fn parse(
     }
 
     match check_helm(helm) {
-        Ok(()) => options.complete = options.is_reachable,
+        Ok(version) => {
+            // Any Helm since version 3 can list the releases.
+            options.complete = options.is_reachable && version >= MinorVersion(3, 0);
+            options.missing.extend(helm.iter().filter_map(unsupported_helm));
+        }
         Err(problem) => options.missing.push(problem),
     }
     options
@@ -143,15 +147,26 @@ fn too_old(program: &str, info: Option<&VersionInfo>, oldest: MinorVersion) -> O
     Some(format!("{program} is {version}; mqctl needs {oldest} or later"))
 }
 
-fn check_helm(reply: &Result<CommandOutput>) -> Result<(), String> {
+fn check_helm(reply: &Result<CommandOutput>) -> Result<MinorVersion, String> {
     let reply = reply.as_ref().map_err(ToString::to_string)?;
-    let version = reply.stdout.trim();
+    MinorVersion::parse(reply.stdout.trim())
+        .ok_or_else(|| kubectl::from_output("helm version", reply).to_string())
+}
 
-    match MinorVersion::parse(version) {
-        Some(minor) if minor >= OLDEST_HELM => Ok(()),
-        Some(_) => Err(format!("`helm` is {version}; mqctl needs {OLDEST_HELM} to 4.x")),
-        None => Err(kubectl::from_output("helm version", reply).to_string()),
-    }
+/// Refuses a Helm that can't deploy. One whose version is unknown gets to try.
+pub(crate) fn require_supported_helm(tools: &Tools) -> Result<()> {
+    let Some(problem) = unsupported_helm(&tools.recall(&helm::version())?) else { return Ok(()) };
+    Err(Failure::before_changes(ErrorKind::Unreachable, problem)
+        .hint("install a newer Helm: https://helm.sh/docs/intro/install")
+        .into())
+}
+
+fn unsupported_helm(reply: &CommandOutput) -> Option<String> {
+    let version = reply.stdout.trim();
+    // 4.0.0 renders charts for Kubernetes 1.20, regardless of the cluster.
+    let is_unsupported =
+        MinorVersion::parse(version)? < OLDEST_HELM || version.starts_with("v4.0.0");
+    is_unsupported.then(|| format!("`helm` is {version}; mqctl needs {}", helm::SUPPORTED))
 }
 
 /// A major and minor version, such as 3.19.
@@ -159,12 +174,10 @@ fn check_helm(reply: &Result<CommandOutput>) -> Result<(), String> {
 struct MinorVersion(u64, u64);
 
 impl MinorVersion {
-    /// Parses `v3.19.0+g3d8990f` as well as Helm 2's `Client: v2.17.0+ga690bad`.
+    /// Parses `v3.19.0+g3d8990f`, `v3.14+unreleased` and Helm 2's `Client: v2.17.0+ga690bad`.
     fn parse(text: &str) -> Option<Self> {
-        let (_, numbers) = text.split_once('v')?;
-        // conda-forge's Helm prints two `+` signs, which isn't valid semver.
-        let version = Version::parse(numbers.split('+').next()?).ok()?;
-        Some(Self(version.major, version.minor))
+        let mut numbers = text.split_once('v')?.1.split(['.', '+', '-']);
+        Some(Self(numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
     }
 }
 
@@ -192,14 +205,17 @@ mod tests {
         assert_eq!(problems("v1.34.4+k3s1", "v3.19.0+g3d8990f\n"), [""; 0]);
         assert_eq!(problems("v1.30.5-gke.1014001", "v4.1.0"), [""; 0]);
         assert_eq!(
-            problems("v1.24.9", "v3.8.0"),
+            problems("v1.24.9", "v3.13+unreleased+g820aa0c"),
             ["the cluster's Kubernetes version is v1.24.9; mqctl needs 1.25 or later"]
         );
         assert_eq!(
             problems("v1.34.4", "Client: v2.17.0+ga690bad"),
-            ["`helm` is Client: v2.17.0+ga690bad; mqctl needs 3.8 to 4.x"]
+            ["`helm` is Client: v2.17.0+ga690bad; mqctl needs 3.13 or later (except 4.0.0)"]
         );
-        assert_eq!(problems("v1.34.4", "v3.7.2"), ["`helm` is v3.7.2; mqctl needs 3.8 to 4.x"]);
+        assert_eq!(
+            problems("v1.34.4", "v3.7.2"),
+            ["`helm` is v3.7.2; mqctl needs 3.13 or later (except 4.0.0)"]
+        );
     }
 
     #[test]

@@ -234,7 +234,7 @@ impl Profile {
 }
 
 impl Exposure {
-    /// Returns the default for TLS-only brokers.
+    /// Returns the default, but with the TLS port.
     pub(crate) fn with_tls() -> Self {
         Self { ports: vec![ExposedPort::AMQPS], ..Self::default() }
     }

@@ -7,6 +7,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use jiff::civil::{Date, date};
+
 /// The upgrade steps that RabbitMQ supports, as pairs of old and new series. The longest step comes
 /// first.
 const STEPS: [(Series, Series); 13] = [
@@ -37,10 +39,21 @@ pub const NEWEST_TESTED: Series = Series(4, 3);
 /// The newest series in `STEPS`. mqctl may know it only from its release notes.
 pub const NEWEST_KNOWN: Series = Series(4, 4);
 
-/// Earlier series no longer get open source patch releases.
+/// When each series stops getting open source patch releases.
 ///
-/// Source: RabbitMQ website, "Release Information".
-pub const OLDEST_MAINTAINED: Series = Series(4, 3);
+/// Source: endoflife.date, and "Release Information" on the RabbitMQ website.
+const END_OF_SUPPORT: [(Series, Date); 10] = [
+    (Series(3, 8), date(2022, 7, 31)),
+    (Series(3, 9), date(2023, 1, 31)),
+    (Series(3, 10), date(2022, 9, 28)),
+    (Series(3, 11), date(2023, 6, 1)),
+    (Series(3, 12), date(2024, 2, 21)),
+    (Series(3, 13), date(2024, 9, 17)),
+    (Series(4, 0), date(2025, 4, 15)),
+    (Series(4, 1), date(2026, 1, 30)),
+    (Series(4, 2), date(2026, 7, 31)),
+    (Series(4, 3), date(2026, 11, 30)),
+];
 
 /// The last series that can store its metadata in Mnesia.
 pub const LAST_WITH_MNESIA: Series = Series(4, 2);
@@ -67,6 +80,11 @@ impl fmt::Display for Series {
 }
 
 impl Series {
+    /// The last day of community support, if mqctl knows it.
+    pub(crate) fn end_of_support(self) -> Option<Date> {
+        END_OF_SUPPORT.into_iter().find(|(series, _)| *series == self).map(|(_, end)| end)
+    }
+
     /// `None` for the series that support both metadata stores.
     pub(crate) fn uses_khepri(self) -> Option<bool> {
         let has_both = (Self(3, 13)..=LAST_WITH_MNESIA).contains(&self);

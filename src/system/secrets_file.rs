@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
 use serde_json::Value;
-use wildmatch::WildMatch;
 use zeroize::Zeroizing;
 
 use super::atomic_file::{self, Readers};
@@ -33,19 +32,6 @@ const HEAD: &str = "# Erlang cookie and password: keep this file, keep it secret
 /// Returns the path of `NAME.secrets.yaml`, next to the profile.
 pub fn secrets_file_path(profile: &Path, name: &str) -> PathBuf {
     profile.with_file_name(format!("{name}.secrets.yaml"))
-}
-
-/// The profile's existing secrets files: its own, the CA's, and old copies.
-#[expect(clippy::disallowed_methods, reason = "I/O boundary: lists the secrets files")]
-pub(crate) fn all_of(profile: &Path, name: &str) -> Vec<PathBuf> {
-    let own = ["{}", "{}.ca", "old-????????????.{}"]
-        .map(|form| WildMatch::new(&format!("{}.secrets.yaml", form.replace("{}", name))));
-    let entries = fs_err::read_dir(profile.with_file_name(".")).into_iter().flatten().flatten();
-
-    let mut names: Vec<_> = entries.map(|entry| entry.file_name()).collect();
-    names.retain(|file| own.iter().any(|pattern| pattern.matches(&file.to_string_lossy())));
-    names.sort();
-    names.iter().map(|file| profile.with_file_name(file)).collect()
 }
 
 /// Returns the file that secrets will be written to, following symlinks.

@@ -158,6 +158,19 @@ pub(crate) fn print_verbatim(text: &str) -> bool {
     write_line(Stream::Stdout, &printable(text))
 }
 
+/// Prints data for another program. Only a terminal gets its unprintable characters replaced.
+pub(crate) fn print_data(text: &str) -> anyhow::Result<()> {
+    let text = text.strip_suffix('\n').unwrap_or(text);
+    let is_written = if std::io::IsTerminal::is_terminal(&std::io::stdout()) {
+        print_verbatim(text)
+    } else {
+        write_line(Stream::Stdout, text)
+    };
+
+    anyhow::ensure!(is_written, "could not write to stdout");
+    Ok(())
+}
+
 /// Prints to stderr without wrapping or color, even with `-q`.
 pub(crate) fn print_status_verbatim(text: &str) {
     write_line(Stream::Stderr, &printable(text));

@@ -12,7 +12,7 @@ pub(crate) mod list;
 /// List or disconnect client applications
 ///
 /// Traces each connection back to its pod and workload. You don't need a profile, an open port or
-/// the management plugin.
+/// the management plugin. `list` is the default.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

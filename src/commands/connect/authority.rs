@@ -5,9 +5,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 
 use crate::context::Context;
-use crate::kube::kubectl;
-use crate::kube::objects::{self, SecretObject};
-use crate::live::credentials::tls_secret::TlsSecret;
+use crate::live::credentials::for_clients;
 use crate::live::state::BrokerPod;
 use crate::profile::Release;
 use crate::system::atomic_file::{self, Readers};
@@ -20,25 +18,9 @@ pub(super) fn save(
     release: &Release,
     pod: &BrokerPod,
 ) -> Result<Option<PathBuf>> {
-    let mut names = pod.object.spec.secret_names();
-    if let Some(name) = release.profile.tls_secret() {
-        names = [name].into();
-    }
-    let names: Vec<String> = names.iter().map(|name| format!("secret/{name}")).collect();
-    if names.is_empty() {
+    let Some(pem) = for_clients::fetch_authority(context, release, Some(pod))? else {
         return Ok(None);
-    }
-
-    let secrets = context.tools.read(&kubectl::get(&release.target, &names)).permitted()?;
-    let pem: String = objects::read_all::<SecretObject>(&secrets)?
-        .iter()
-        .map(TlsSecret::from_secret)
-        .filter(|secret| !secret.chain.is_empty())
-        .filter_map(|secret| secret.authorities_pem)
-        .collect();
-    if pem.is_empty() {
-        return Ok(None);
-    }
+    };
 
     let name = digest::sha256_prefix([pem.as_bytes()], 12);
     let file = context.cache()?.join(format!("authorities/{name}.crt"));

@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
-use crate::live::credentials::{self, require_terminal};
+use crate::live::credentials::{self, for_clients, require_terminal};
 use crate::live::observe::permissions::CONNECT_PERMISSIONS;
 use crate::live::observe::{StateQuery, require_permissions_in};
 use crate::live::refusals::require_ready_pod;
@@ -37,7 +37,6 @@ mod authority;
 mod browser;
 mod endpoint;
 mod forward;
-mod user;
 
 /// Connect local clients, or open the management UI
 ///
@@ -94,7 +93,9 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
 
     let administrator = &release.profile.credentials.username;
     let user = match &args.user {
-        Some(name) if name != administrator => Some(user::find(&release, &state, name)?),
+        Some(name) if name != administrator => {
+            Some(for_clients::find_user(&release, &state, name)?)
+        }
         _ => None,
     };
     let has_tls = endpoints.iter().any(|endpoint| endpoint.protocol.is_encrypted());
@@ -104,7 +105,7 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
     let needs_password = args.reveal || args.ui || !args.command.is_empty();
     let password = match &user {
         _ if !needs_password => None,
-        Some(user) => Some(user::fetch_password(context, &release, user)?),
+        Some(user) => Some(for_clients::fetch_password(context, &release, user)?),
         None => Some(find_password(context, &release.profile, state.into_state())?),
     };
     let login = ClientLogin {

@@ -8,10 +8,11 @@ use serde::Serialize;
 use super::comparison::{self, CredentialComparison};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::credentials::compare::{self, CredentialView, PasswordView};
-use crate::live::credentials::{self, require_terminal};
+use crate::live::credentials::{self, for_clients, require_terminal};
 use crate::live::observe::StateQuery;
 use crate::operations::credentials::certificate::Certificates;
 use crate::profile::{Profile, Release};
@@ -30,8 +31,10 @@ use crate::ui::page::{Page, Table};
 /// Exits with 78 if the credentials don't match, or 69 if a broker doesn't respond.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl credentials show prodmq              compare the credentials
-  mqctl credentials show prodmq --reveal     print the secrets")]
+  mqctl credentials show prodmq                          compare them
+  mqctl credentials show prodmq --reveal                 print the secrets
+  mqctl credentials show prodmq --reveal --user shop     print one password
+  mqctl credentials show prodmq --ca                     print ca.crt")]
 pub struct CredentialsShowArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(id = "profile_name", value_name = "NAME")]
@@ -42,6 +45,12 @@ pub struct CredentialsShowArgs {
     /// Print the secrets even if stdout is not a terminal
     #[arg(long, requires = "reveal")]
     pub force: bool,
+    /// Print only the password of this user from `users`
+    #[arg(long, value_name = "USER", requires = "reveal")]
+    pub user: Option<String>,
+    /// Print only the CA certificate that clients need, in PEM format
+    #[arg(long, conflicts_with_all = ["reveal", "user", "force"])]
+    pub ca: bool,
 }
 
 /// The secrets on this machine and in the cluster.
@@ -79,6 +88,16 @@ pub(crate) struct CredentialsDocument<'a> {
 }
 
 impl Document for CredentialsDocument<'_> {}
+
+/// The result of `credentials show` with `--user` or `--ca`.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ClientCredential<'a> {
+    target: &'a Target,
+    /// The password, or the CA certificate in PEM format.
+    credential: &'a str,
+}
+
+impl Document for ClientCredential<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -134,6 +153,9 @@ pub(crate) fn run(args: &CredentialsShowArgs, context: &Context) -> Result<ExitC
         require_terminal()?;
     }
     context.require_tools()?;
+    if args.ca || args.user.is_some() {
+        return show_for_client(context, &release, args.user.as_deref());
+    }
     let local = credentials::on_this_machine(context, profile)?;
 
     // The local secrets are shown even if the cluster cannot be read.
@@ -171,6 +193,33 @@ pub(crate) fn run(args: &CredentialsShowArgs, context: &Context) -> Result<ExitC
         output::print_status(text!["Next: ", install]);
     }
     Ok(comparison.map_or(ExitCode::Success, |comparison| comparison.conclude(&release)))
+}
+
+/// Prints the user's password, or the CA certificate if there's no user.
+fn show_for_client(context: &Context, release: &Release, user: Option<&str>) -> Result<ExitCode> {
+    let state = Live::observe(&context.tools, &StateQuery::new(release, &[]))?;
+    let release = state.release();
+    let print = |credential: &str| {
+        if context.json() {
+            output::print_json(ClientCredential { target: &release.target, credential });
+        } else {
+            output::print_data(credential)?;
+        }
+        Ok(ExitCode::Success)
+    };
+
+    if let Some(name) = user {
+        let user = for_clients::find_user(release, &state, name)?;
+        return print(for_clients::fetch_password(context, release, &user)?.reveal());
+    }
+
+    let Some(pem) = for_clients::fetch_authority(context, release, state.pods.first())? else {
+        let name = &release.target.release;
+        let message = format!("`{name}` has no readable TLS Secret with a `ca.crt`");
+        let hint = "if the brokers use TLS, ask whoever issued their certificate";
+        return Err(Failure::new(ErrorKind::Mismatch, message).hint(hint).into());
+    };
+    print(&pem)
 }
 
 impl CredentialsReport<'_> {

@@ -43,7 +43,7 @@ pub(crate) mod diff;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl definitions export prodmq --file backup.json     save a backup
-  mqctl definitions import prodmq --file backup.json     restore it
+  mqctl definitions import prodmq backup.json            restore it
   mqctl definitions diff prodmq --file backup.json       show what has changed")]
 pub struct DefinitionsArgs {
     #[command(subcommand)]
@@ -63,13 +63,14 @@ pub enum DefinitionsCommand {
 /// The file is sorted, so exports are easy to diff. It contains password hashes and is readable
 /// only by you. If the export fails, an existing file is left untouched.
 #[derive(Debug, Args)]
-#[command(after_help = "Example:
-  mqctl definitions export prodmq --file backup.json     save a backup")]
+#[command(after_help = "Examples:
+  mqctl definitions export prodmq --file backup.json     save a backup
+  mqctl definitions export prodmq --file -               write to stdout")]
 pub struct DefinitionsExportArgs {
     /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// File to write (default: a new file under --backup-dir)
+    /// File to write, or - for stdout (default: a new file under --backup-dir)
     #[arg(short, long, value_name = "PATH")]
     pub file: Option<PathBuf>,
 }
@@ -83,14 +84,17 @@ pub struct DefinitionsExportArgs {
 /// a well-known password. If the brokers are still starting, mqctl retries until --timeout.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
-  mqctl definitions import prodmq --file backup.json     show the plan and ask")]
+  mqctl definitions import prodmq backup.json     show the plan and ask")]
 pub struct ImportArgs {
     /// Profile or release name
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// File to import, exported by mqctl or RabbitMQ
-    #[arg(short, long, value_name = "PATH")]
-    pub file: PathBuf,
+    #[arg(value_name = "FILE", required_unless_present = "file")]
+    pub path: Option<PathBuf>,
+    /// Same as the FILE argument
+    #[arg(short, long, value_name = "PATH", conflicts_with = "path")]
+    pub file: Option<PathBuf>,
 }
 
 /// Apply the profile's `definitions` file to the brokers
@@ -144,7 +148,10 @@ fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
         Some(file) => file.clone(),
         None => backup::file(context, target)?,
     };
-    require_replaceable(&file, profile)?;
+    let is_stdout = file == Path::new("-");
+    if !is_stdout {
+        require_replaceable(&file, profile)?;
+    }
 
     context.require_tools_for(&release.target)?;
     let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
@@ -164,6 +171,10 @@ fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
     }
 
     let is_written = !context.globals.dry_run;
+    if is_written && is_stdout {
+        output::print_data(&definitions.to_json_text()?)?;
+        return Ok(ExitCode::Success);
+    }
     if is_written {
         backup::save(&file, &definitions.to_json_text()?)?;
     }
@@ -215,7 +226,7 @@ fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
     let is_special = existing.as_ref().is_some_and(|metadata| !metadata.is_file());
     let has_content = existing.is_some_and(|metadata| metadata.len() > 0);
 
-    let problem = if is_special || file == Path::new("-") {
+    let problem = if is_special {
         "is not a regular file"
     } else if has_content && DefinitionsFile::new(file.to_owned(), profile).read().is_err() {
         "already exists and is not a readable definitions export"
@@ -225,12 +236,13 @@ fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
 
     let message = format!("`--file`: `{}` {problem}", file.display());
     Err(Failure::before_changes(ErrorKind::Usage, message)
-        .hint("choose a new file, such as --file backup.json"))
+        .hint("choose a new file, such as --file backup.json, or use --file - for stdout"))
 }
 
 fn import(args: &ImportArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
-    run_import(context, || prepare_import(context, &release, args.file.clone(), OnSurplus::Ignore))
+    let file = args.path.clone().or_else(|| args.file.clone()).unwrap_or_default();
+    run_import(context, || prepare_import(context, &release, file.clone(), OnSurplus::Ignore))
 }
 
 fn sync(args: &SyncArgs, context: &Context) -> Result<ExitCode> {

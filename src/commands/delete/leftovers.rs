@@ -1,7 +1,5 @@
 //! What a purge leaves behind, and the commands that delete it.
 
-use std::path::PathBuf;
-
 use anyhow::Result;
 
 use crate::context::Context;
@@ -12,12 +10,11 @@ use crate::operations::brokers::volumes;
 use crate::operations::definitions::backup_dir::BackupDir;
 use crate::profile::Release;
 use crate::system::secrets_file;
-use crate::text::{Command, Text, mqctl, text};
+use crate::text::{Text, mqctl, text};
 
 pub(super) struct Leftovers<'a> {
     release: &'a Release,
     objects: Vec<ObjectName>,
-    files: Vec<PathBuf>,
     exports: BackupDir,
     /// The `mqctl backup` repository, which `delete` never touches.
     backups: Option<String>,
@@ -45,16 +42,11 @@ impl<'a> Leftovers<'a> {
             objects.push(Kind::PersistentVolumeClaim.named(&claim.metadata.name));
         }
 
-        let mut files = secrets_file::all_of(&profile.path, &profile.name);
-        files.extend(context.known.get().map(|known| known.file.clone()));
-        files.push(profile.path.clone());
-
         let last_backup =
             state.journal.last_backup.as_ref().map(|last| last.repository.to_string());
         Ok(Self {
             release,
             objects,
-            files,
             exports: BackupDir::of(context, target)?,
             backups: last_backup
                 .or_else(|| profile.backup.repository.as_ref().map(ToString::to_string)),
@@ -62,11 +54,11 @@ impl<'a> Leftovers<'a> {
     }
 
     /// Warns if the Secret has the only copy of the credentials.
+    #[expect(clippy::disallowed_methods, reason = "I/O boundary: looks for the secrets file")]
     pub(super) fn warning(&self, state: &ClusterState) -> Option<Text> {
         let profile = &self.release.profile;
         let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
-        let is_only_copy =
-            state.secret.is_some() && profile.has_secrets_file() && !self.files.contains(&file);
+        let is_only_copy = state.secret.is_some() && profile.has_secrets_file() && !file.is_file();
         is_only_copy.then(|| {
             text![
                 "the password isn't saved in a secrets file; to save it, run: ",
@@ -82,29 +74,21 @@ impl<'a> Leftovers<'a> {
         parts.join(", ")
     }
 
-    /// The lines to print after a purge.
+    /// The lines to print after a purge. They never suggest deleting the namespace, the profile or
+    /// its secrets files, which other releases may depend on.
     pub(super) fn describe(&self) -> Vec<Text> {
         let Release { target, names, .. } = self.release;
 
         let objects = target
             .kubectl(&["delete", "--ignore-not-found", &format!("configmap/{}", names.journal)])
             .args(self.objects.iter().map(ToString::to_string));
-        let files = self.files.iter().fold(Command::new(["rm", "-f"]), |rm, file| rm.path(file));
 
         let mut lines = vec![
-            "Purged. To delete what's left:".into(),
+            "Purged. The rest is kept for a later reinstall or restore. To delete it too:".into(),
             text!["  ", objects.comment("includes the history")],
             text![
                 "  ",
                 self.exports.delete_command().comment("saved definitions, with password hashes")
-            ],
-            text!["  ", files.comment("unless another release or profile needs them")],
-            // Deleting the namespace could take other people's objects with it, so don't offer a
-            // command.
-            text![
-                "Namespace ",
-                &target.namespace,
-                " was kept because it may contain other resources."
             ],
         ];
         lines.extend(

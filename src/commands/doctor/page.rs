@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::tz::TimeZone;
 use schemars::JsonSchema;
 use serde::Serialize;
 use strum::VariantArray as _;
@@ -22,7 +23,7 @@ use crate::live::applications::NO_STATISTICS;
 use crate::live::failed_read;
 use crate::live::failed_read::FailedRead;
 use crate::live::state::PodState;
-use crate::rabbitmq::versions::{OLDEST_MAINTAINED, Series};
+use crate::rabbitmq::versions::Series;
 use crate::rabbitmq::{BrokerStatus, not_tested};
 use crate::text::plurals::count;
 use crate::text::plurals::named;
@@ -473,8 +474,13 @@ impl<'a> Diagnosis<'a> {
         let series =
             answers.filter_map(|answer| Series::parse(answer.version.as_deref()?)).min()?;
 
-        (self.verdict == Verdict::Healthy && series < OLDEST_MAINTAINED)
-            .then(|| format!("RabbitMQ {series} is out of community support, so plan an upgrade"))
+        let end = series.end_of_support()?;
+        let now = jiff::Timestamp::from_second(self.snapshot.now.0).ok()?;
+        let has_ended = end < now.to_zoned(TimeZone::UTC).date();
+
+        (has_ended && self.verdict == Verdict::Healthy).then(|| {
+            format!("Community support for RabbitMQ {series} ended in {}", end.strftime("%B %Y"))
+        })
     }
 }
 

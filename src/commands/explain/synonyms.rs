@@ -102,7 +102,7 @@ const SYNONYMS: &[Synonyms] = &[
     },
     Synonyms {
         words: "import",
-        command: "definitions import NAME --file PATH",
+        command: "definitions import NAME FILE",
         effect: "restores users, queues and policies",
     },
     Synonyms {

@@ -16,7 +16,7 @@ pub(crate) mod show;
 
 /// List queues, and show, move or delete their messages
 ///
-/// These commands don't require a profile, an open port or a plugin.
+/// These commands don't require a profile, an open port or a plugin. `list` is the default.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl queues list prodmq                             show depths and rates

@@ -96,6 +96,10 @@ fn ask(
                 let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
                 let plan = outage.plan(&selected, "recover", None, timeout)?;
                 output::print_status_verbatim(&plan.commands_in_text());
+                output::print_status_always(
+                    "Don't paste these commands. They only outline the recommended recovery, and \
+                     leave out the input, checks and waits that make it safe.",
+                );
             }
             _ => return Ok(None),
         }

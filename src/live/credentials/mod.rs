@@ -35,6 +35,7 @@ pub(crate) mod broker_check;
 pub(crate) mod chart_secrets;
 mod commands;
 pub mod compare;
+pub(crate) mod for_clients;
 pub(crate) mod generated_passwords;
 pub(crate) mod outdated;
 pub mod pod_secrets;

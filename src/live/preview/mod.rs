@@ -15,6 +15,7 @@ use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{annotations, kubectl, objects, operator};
+use crate::live::install_options::require_supported_helm;
 use crate::system::parallel;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
@@ -181,6 +182,8 @@ pub(crate) fn compare(
 
     let looks_up = helm::needs_server_lookup(&next_reply);
     if looks_up {
+        // Otherwise an old Helm would fail here, and its error would be hidden with the secrets.
+        require_supported_helm(tools)?;
         render = helm::with_server_lookup(render);
         next_reply = tools.run_with_secrets(&render, secrets)?;
     }
@@ -311,10 +314,6 @@ fn is_caused_by_old_field(
 /// Whether Helm uses server-side apply. Helm 4 does, unless Helm 3 installed the release.
 fn uses_server_side_apply(tools: &Tools, target: &Target) -> Result<bool> {
     let reply = tools.run(&helm::metadata(target))?;
-    // Helm doesn't have this command before 3.13, and complains about `--output`.
-    if reply.stderr.contains("unknown flag") {
-        return Ok(false);
-    }
     Ok(helm::parse_json::<Value>("helm get metadata", &reply)?["applyMethod"] == "ssa")
 }
 

@@ -186,11 +186,8 @@ fn render_first_revision(
     // Charts detect OpenShift by its APIs. On a first install, Helm 4 only discovers them in a
     // server-side dry run.
     if state.assigns_users {
-        let reply =
-            context.tools.run_with_secrets(&helm::with_server_lookup(dry_run.clone()), secrets)?;
-        if !helm::lacks_server_lookup(&reply) {
-            return Ok(yaml::parse_documents(&helm::read_rendered(&reply)?));
-        }
+        let reply = context.tools.run_with_secrets(&helm::with_server_lookup(dry_run), secrets)?;
+        return Ok(yaml::parse_documents(&helm::read_rendered(&reply)?));
     }
 
     let reply = context.tools.run_with_secrets(&dry_run, secrets)?;

@@ -129,8 +129,8 @@ impl DeployedChart {
             return Ok(revision);
         }
 
-        // That fails on an older Helm, and while a revision is pending. The chart's own error is
-        // left out, because it may quote a secret.
+        // That fails while a revision is pending. The chart's own error is left out, because it
+        // may quote a secret.
         let reply = context.tools.run(&helm::as_template(dry_run))?;
         ensure!(reply.success(), "Helm can't render the chart with the deployed values");
         Ok(RevisionHooks { manifest: reply.stdout.to_string(), ..RevisionHooks::default() })

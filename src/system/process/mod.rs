@@ -326,7 +326,7 @@ impl CommandRunner {
         }
 
         let hint = match program {
-            Program::Helm => "install Helm 3.8 or later: https://helm.sh/docs/intro/install",
+            Program::Helm => "install Helm 3.13 or later: https://helm.sh/docs/intro/install",
             Program::Restic => {
                 "install restic 0.17 or later (https://restic.net), or use a directory"
             }

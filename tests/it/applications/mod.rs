@@ -420,3 +420,15 @@ fn offers_a_policy_that_keeps_the_settings_of_a_delay_queue() {
     assert_snapshot!(found["fix"].as_str().unwrap(), @r#"mqctl ctl prodmq -- set_policy --vhost=shop --apply-to=queues --priority=5 at-least-once.retry.5s '^retry\.5s$' '{"dead-letter-exchange":"work","dead-letter-strategy":"at-least-once","message-ttl":5000,"overflow":"reject-publish"}'"#);
     assert_eq!(finding(&delay(1), "AT-MOST-ONCE"), Value::Null);
 }
+
+#[test]
+fn lists_when_the_verb_is_left_out() {
+    let world = with_traffic_sample(World::installed(), TRAFFIC_SAMPLE);
+    for noun in ["queues", "clients"] {
+        let listed = world.run(&[noun, "list", "prodmq"]).assert_exit(0);
+        assert_eq!(world.run(&[noun, "prodmq"]).assert_exit(0).stdout, listed.stdout);
+    }
+
+    let typo = world.run(&["queues", "shwo", "prodmq", "orders"]).assert_exit(64);
+    assert!(typo.stderr.contains("show"), "{typo}");
+}

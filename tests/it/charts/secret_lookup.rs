@@ -50,14 +50,10 @@ fn reports_a_secret_without_the_expected_passwords() {
 #[test]
 fn rejects_helm_versions_without_server_dry_run() {
     let world = looks_up();
-    let words = "Error: invalid argument \"server\" for \"--dry-run\" flag: strconv.ParseBool: parsing \"server\": invalid syntax";
-    world.respond("helm upgrade * --dry-run=server *", 1, "", words);
+    world.respond("helm version *", 0, "v3.12.3", "");
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(69);
     run.assert_unchanged();
-    assert_snapshot!(run.stderr, @"
-    error: this chart reads its Secret from the cluster, which Helm versions before 3.13 cannot do in a dry run; nothing was changed
-    hint: install Helm 3.13 or later
-    ");
+    assert!(run.stderr.contains("mqctl needs 3.13 or later"), "{run}");
 }
 
 /// mqctl renders the chart twice to find values that the chart generates.

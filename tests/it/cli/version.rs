@@ -2,6 +2,8 @@
 
 use insta::assert_snapshot;
 
+use crate::fixtures::brokers::with_doctor_probes;
+use crate::fixtures::outages::all_brokers_waiting;
 use crate::harness::world::World;
 
 /// Masks mqctl's own version.
@@ -58,4 +60,31 @@ fn version_flag_prints_one_line_without_processes() {
     let run = World::new().run(&["--version"]).assert_exit(0);
     assert_eq!(run.stdout, concat!("mqctl ", env!("CARGO_PKG_VERSION"), "\n"));
     assert!(run.calls.is_empty(), "{run}");
+}
+
+#[test]
+fn an_unsupported_helm_only_blocks_deploys() {
+    for version in ["v3.9+unreleased+g820aa0c", "v3.12.3", "v4.0.0+g99cd196"] {
+        let world = World::with_secrets();
+        world.respond("helm version *", 0, version, "");
+        let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(69);
+        run.assert_unchanged();
+        assert!(run.stderr.contains("mqctl needs 3.13 or later (except 4.0.0)"), "{run}");
+    }
+
+    let world = with_doctor_probes(World::installed());
+    world.respond("helm version *", 0, "v3.12.3", "");
+    world.run(&["status", "prodmq"]).assert_exit(0);
+    world.run(&["doctor", "prodmq"]).assert_exit(0);
+
+    let outage = all_brokers_waiting();
+    outage.respond("helm version *", 0, "v3.12.3", "");
+    outage.run(&["recover", "prodmq", "--strategy", "auto", "--yes"]).assert_exit(0);
+}
+
+#[test]
+fn deploys_with_a_helm_version_of_two_numbers() {
+    let world = World::with_secrets();
+    world.respond("helm version *", 0, "v3.14+unreleased+g820aa0c", "");
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
 }

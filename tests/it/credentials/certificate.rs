@@ -284,3 +284,18 @@ fn warns_about_a_lost_authority_before_the_renewal_is_due() {
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.output().contains("`prodmq-mqctl-ca` does not exist"), "{run}");
 }
+
+#[test]
+fn prints_the_ca_certificate_but_never_a_key() {
+    let world = with_tls(World::installed(), "secret: mq-tls");
+    let show = || world.run(&["credentials", "show", "prodmq", "--ca"]);
+    store_certificate(&world, "mq-tls", VALID);
+    let pem = show().assert_exit(0).stdout;
+    assert!(pem.starts_with("-----BEGIN CERTIFICATE-----\n"), "{pem}");
+    assert!(pem.ends_with("-----END CERTIFICATE-----\n"), "{pem}");
+
+    let mut secret = certificate_secret("mq-tls", VALID);
+    secret["data"]["ca.crt"] = secret["data"]["tls.key"].clone();
+    world.object("secret.mq-tls", &secret);
+    assert_eq!(show().assert_exit(78).stdout, "");
+}

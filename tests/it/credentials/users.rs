@@ -298,3 +298,18 @@ fn reports_all_mistakes_of_users() {
           # a JSON Schema for your editor
     ");
 }
+
+#[test]
+fn shows_a_users_password_only_on_request() {
+    let world = with_users(World::installed());
+    let show = |flags: &[&str]| {
+        world.run(&[&["credentials", "show", "prodmq", "--user", "orders"], flags].concat())
+    };
+    assert!(!has_password(&show(&[]).assert_exit(64).output()));
+    assert!(!has_password(&show(&["--reveal"]).assert_exit(64).output()));
+
+    let run = show(&["--reveal", "--force", "-vv"]).assert_exit(0);
+    assert_eq!(run.stdout, format!("{PASSWORD}\n"));
+    assert!(!has_password(&run.stderr), "{run}");
+    assert_eq!(show(&["--reveal", "--force", "-o", "json"]).json()["credential"], PASSWORD);
+}

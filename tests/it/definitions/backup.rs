@@ -64,7 +64,7 @@ fn export_is_private_sorted_and_complete_or_absent() {
     world.run(&EXPORT).assert_exit(0);
     assert_eq!(saved(), first);
     assert!(world.run(&EXPORT[..3]).assert_exit(0).stdout.contains("state/mqctl/prodmq/DATE.json"));
-    world.run(&[&EXPORT[..4], &["-"]].concat()).assert_exit(64);
+    world.run(&[&EXPORT[..4], &["/dev/null"]].concat()).assert_exit(64);
 
     world.truncate_output("*definitions:export*");
     assert!(world.run(&EXPORT).assert_exit(69).wrote.is_empty());
@@ -382,4 +382,24 @@ fn a_final_refusal_names_the_entry() {
         run.stderr.contains("RabbitMQ rejected queue `/ idle` in `b.json`: function clause"),
         "{run}"
     );
+}
+
+#[test]
+fn exports_to_a_pipe_unaltered() {
+    let mut definitions = backup();
+    definitions["queues"][1]["name"] = json!("idle\u{202e}");
+    let world = with_brokers(&definitions);
+    world.run(&EXPORT).assert_exit(0);
+
+    let run = world.run(&["definitions", "export", "prodmq", "--file", "-"]).assert_exit(0);
+    assert_eq!(run.stdout, fs::read_to_string(world.path("work/b.json")).unwrap());
+    assert!(run.wrote.is_empty(), "{run}");
+}
+
+#[test]
+fn import_takes_its_file_as_an_argument() {
+    let world = with_brokers(&backup());
+    let run = world.run(&["definitions", "import", "prodmq", "b.json", "--dry-run"]).assert_exit(0);
+    assert!(run.stdout.contains("from b.json"), "{run}");
+    world.run(&["definitions", "import", "prodmq"]).assert_exit(64);
 }

@@ -1,6 +1,7 @@
 //! Recorded states with one change each, which the doctor must report only if it is a problem.
 
 use mqctl::error::code::ErrorCode;
+use mqctl::system::timestamp::Timestamp;
 use serde_json::{Value, json};
 
 use crate::fixtures::brokers::impaired_queues;
@@ -522,10 +523,17 @@ fn accepts_a_log_of_a_crashed_broker_without_a_last_line_break() {
 #[test]
 fn mentions_a_series_that_is_out_of_support() {
     let mut scenario = recorded_scenario("healthy-mnesia");
-    assert!(scenario.page().contains("RabbitMQ 4.0 is out of community support"));
+    assert!(scenario.page().contains("Community support for RabbitMQ 4.0 ended in April 2025"));
 
-    scenario.answers("4.0.5", "4.4.1");
-    assert!(!scenario.page().contains("community support"));
+    scenario.now = Timestamp::read("2026-11-30T23:59:00Z").unwrap();
+    scenario.answers("4.0.5", "4.3.6");
+    assert!(!scenario.page().contains("Community support"));
+
+    scenario.now.0 += 60;
+    assert!(scenario.page().contains("RabbitMQ 4.3 ended in November 2026"));
+
+    scenario.answers("4.3.6", "4.4.1");
+    assert!(!scenario.page().contains("Community support"));
 }
 
 #[test]

@@ -161,7 +161,7 @@ fn suggests_how_to_prevent_each_problem() {
           risk:  applies the whole profile, which may restart the brokers
           see:   mqctl explain BOOT-MNESIA
 
-    RabbitMQ 4.0 is out of community support, so plan an upgrade
+    Community support for RabbitMQ 4.0 ended in April 2025
     ");
     let short = changed("healthy-mnesia", |s| broker(s)["livenessProbe"] = check(120));
     assert_snapshot!(told(&short), @"
@@ -172,7 +172,7 @@ fn suggests_how_to_prevent_each_problem() {
           risk:  the brokers restart one at a time, so clients have to reconnect and transient messages are lost
           see:   mqctl explain PROBE-KILL
 
-    RabbitMQ 4.0 is out of community support, so plan an upgrade
+    Community support for RabbitMQ 4.0 ended in April 2025
     ");
 }
 
@@ -232,7 +232,7 @@ fn reports_who_manages_the_release() {
           risk:  the two releases overwrite each other's changes; don't delete either until you know which one owns the object
           see:   mqctl explain OWNERSHIP
 
-    RabbitMQ 4.0 is out of community support, so plan an upgrade
+    Community support for RabbitMQ 4.0 ended in April 2025
     ");
     assert_snapshot!(told_of(13), @"
       ‼ OWNERSHIP  StatefulSet/rmq, Service/rmq-headless belong to no Helm release
@@ -240,7 +240,7 @@ fn reports_who_manages_the_release() {
           risk:  applies the whole profile, which may restart the brokers; the plan shows all changes first
           see:   mqctl explain OWNERSHIP
 
-    RabbitMQ 4.0 is out of community support, so plan an upgrade
+    Community support for RabbitMQ 4.0 ended in April 2025
     ");
 }
 
@@ -257,7 +257,7 @@ fn reports_another_running_operation() {
           risk:  the operation can't be resumed afterward
           see:   mqctl explain LOCKED
 
-    RabbitMQ 4.0 is out of community support, so plan an upgrade
+    Community support for RabbitMQ 4.0 ended in April 2025
     ");
 }
 

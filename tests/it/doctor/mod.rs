@@ -49,6 +49,7 @@ fn needs_two_processes_and_one_per_pod() {
     stdout | test / rabbitmq / prodmq     healthy · 3 of 3 brokers running
     stdout | 
     stdout | ✓ All checks passed
+    stdout | Community support for RabbitMQ 4.3 ended in November 2026
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)

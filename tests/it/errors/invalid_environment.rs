@@ -127,7 +127,7 @@ fn rejects_old_versions_of_helm_and_kubectl() {
     assert_snapshot!(assert_refusal(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm list`: unknown flag: --superseded
-    hint: mqctl requires at least Helm 3.8 and kubectl 1.22; check with:
+    hint: mqctl requires at least Helm 3.13 and kubectl 1.22; check with:
           mqctl version
     ");
     let world = World::with_secrets();
@@ -144,7 +144,7 @@ fn rejects_old_versions_of_helm_and_kubectl() {
         "nothing came of it: {run}"
     );
     assert!(
-        run.stderr.contains("hint: mqctl requires at least Helm 3.8 and kubectl 1.22"),
+        run.stderr.contains("hint: mqctl requires at least Helm 3.13 and kubectl 1.22"),
         "{run}"
     );
 }

@@ -36,7 +36,7 @@ fn reports_missing_helm_and_kubectl() {
     assert_snapshot!(refused(&run, 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm` is not on PATH
-    hint: install Helm 3.8 or later: https://helm.sh/docs/intro/install
+    hint: install Helm 3.13 or later: https://helm.sh/docs/intro/install
     ");
 }
 
@@ -46,7 +46,7 @@ fn rejects_helm_2() {
     world.respond("helm list *", 1, "", "Error: unknown flag: --filter");
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
-    error: `helm` is Helm 2, but mqctl requires Helm 3.8 or later
+    error: `helm` is Helm 2, but mqctl requires Helm 3.13 or later
     hint: install Helm 3 or 4, then convert the release:
           helm 2to3 convert RELEASE
     ");
@@ -125,7 +125,8 @@ fn rejects_a_context_that_the_profile_excludes() {
     let run = world.run_with(("MQCTL_CONTEXT", "test"), &INSTALL);
     assert!(refused(&run, 78).contains("is for kube context `prod-eu1`, not `test`"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(run.calls.iter().all(|call| call.args.contains(&"prod-eu1".to_owned())), "{run}");
+    let mut calls = run.calls.iter().filter(|call| !call.fits("helm version *"));
+    assert!(calls.all(|call| call.has("prod-eu1")), "{run}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::fixtures::network::{LOAD_BALANCER_IP, listen_on_node_port, with_pods_on_localhost};
 use crate::harness::abbreviations::abbreviate;
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
 
 /// Replaces a port that differs between runs.
 fn without(port: u16, text: &str) -> String {
@@ -300,7 +300,7 @@ fn plan_lists_manual_changes_of_the_service() {
     service["spec"]["ports"].as_array_mut().unwrap().push(foreign);
     service["spec"]["loadBalancerSourceRanges"] = json!(["10.0.0.0/8"]);
     world.object("service.prodmq-external", &service);
-    let run = world.run(&["expose", "prodmq", "--dry-run"]).assert_exit(0);
+    let run = world.run(&["expose", "prodmq", "--port", "amqp", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
@@ -313,7 +313,9 @@ fn plan_lists_manual_changes_of_the_service() {
 
     Use -v to see both steps.
     ");
-    let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
+    let run = world
+        .run(&["expose", "prodmq", "--port", "amqp", "--yes", "--timeout", "1s"])
+        .assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "patch"], "{run}");
 }
 
@@ -368,4 +370,22 @@ fn prints_the_report_as_json() {
       }
     ]
     "#);
+}
+
+#[test]
+fn prefers_tls_but_keeps_the_ports_of_an_existing_service() {
+    let expose = ["expose", "prodmq", "--type", "NodePort", "--yes"];
+    let plan_with_tls = |world: &World| {
+        world.profile("prodmq", &format!("{PROFILE}tls: {{generate: true}}\n"));
+        world.run(&[&expose[..], &["--dry-run"]].concat())
+    };
+
+    let new = plan_with_tls(&with_pods_on_localhost());
+    assert!(new.output().contains("amqps"), "{new}");
+
+    let world = with_pods_on_localhost();
+    listen_on_node_port(&world);
+    world.run(&expose).assert_exit(0);
+    let existing = plan_with_tls(&world).assert_exit(0);
+    assert!(!existing.output().contains("amqps"), "{existing}");
 }

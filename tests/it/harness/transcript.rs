@@ -63,9 +63,10 @@ impl Transcript {
 
     /// Omits the reads through the proxy, the state recheck before every plan's first change, the
     /// look at Helm's new revision, and the dead letter query and the dry run before a broker stops.
-    /// They all have their own tests.
+    /// Also omits the check of Helm's version before a deploy. They all have their own tests.
     fn shown_calls(&self) -> Vec<&Call> {
         let first_change = self.calls.iter().position(Call::is_change).unwrap_or(0);
+        let deploys = self.calls.iter().any(|call| call.fits("helm upgrade *"));
 
         let mut shown = Vec::new();
         for (position, call) in self.calls.iter().enumerate() {
@@ -75,6 +76,7 @@ impl Transcript {
             let follows_helm = position > first_change && call.fits("helm list *");
             let is_routine = is_repeated
                 || follows_helm
+                || (deploys && call.fits("helm version *"))
                 || call.is_pod_dry_run()
                 || (call.is_request && call.is_read());
             if !is_routine && call.function() != Some("mqctl_dead_letters:at_risk") {

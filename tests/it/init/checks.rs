@@ -63,7 +63,7 @@ fn told(pattern: &str, code: u8, stdout: &str, stderr: &str, flags: &[&str]) -> 
 fn reports_what_an_install_would_need() {
     let old = told("helm version *", 0, "v2.17.0+ga690bad", "", &[]);
     assert!(
-        old.stdout.contains("warning: `helm` is v2.17.0+ga690bad; mqctl needs 3.8 to 4.x"),
+        old.stdout.contains("warning: `helm` is v2.17.0+ga690bad; mqctl needs 3.13 or later"),
         "{old}"
     );
     let none = told("kubectl * get storageclasses *", 0, r#"{"items":[]}"#, "", &[]);

@@ -298,7 +298,7 @@ fn passes_the_target_to_each_process() {
     let given =
         ["--kubeconfig", kubeconfig.to_str().unwrap(), "--context", "other", "-n", "elsewhere"];
     let run = world.run(&[&["install", "prodmq", "--yes"], &given[..]].concat()).assert_exit(0);
-    for call in &run.calls {
+    for call in run.calls.iter().filter(|call| !call.fits("helm version *")) {
         let line = call.args.join(" ");
         let context =
             if call.program == "helm" { "--kube-context other" } else { "--context other" };

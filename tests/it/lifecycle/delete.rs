@@ -66,14 +66,11 @@ fn purge_deletes_volumes_and_secret() {
     );
     assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
-    Purged. To delete what's left:
+    Purged. The rest is kept for a later reinstall or restore. To delete it too:
       kubectl --context test --namespace rabbitmq delete --ignore-not-found configmap/prodmq-mqctl-journal
       # includes the history
       rm -f ~/home/.local/state/mqctl/prodmq/test_rabbitmq_*.json
       # saved definitions, with password hashes
-      rm -f profiles/prodmq.secrets.yaml profiles/prodmq.yaml
-      # unless another release or profile needs them
-    Namespace rabbitmq was kept because it may contain other resources.
     test / rabbitmq / prodmq     Delete the release, Secret and volumes
 
       ·  Save the definitions                    to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)

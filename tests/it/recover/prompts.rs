@@ -124,6 +124,7 @@ fn returns_to_the_menu_after_an_explanation() {
     session.exp_string("A force boot makes one broker load its own copy").unwrap();
     choose(&mut session, 2);
     session.exp_string("# 1 Record the recovery").unwrap();
+    session.exp_string("Don't paste these commands").unwrap();
     choose(&mut session, 0);
     session.exp_string(CONSENT).unwrap();
     assert_eq!(done(&world), [""; 0], "nothing was done until now");

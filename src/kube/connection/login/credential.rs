@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 use crate::error::{ErrorKind, Failure};
 use crate::system::clock::{self, Stopwatch};
 
-/// Helm 3.8 and kubectl 1.22 both understand this version.
+/// Helm 3.13 and kubectl 1.22 both understand this version.
 pub(super) const API_VERSION: &str = "client.authentication.k8s.io/v1";
 
 pub(super) struct Credential {

@@ -1,19 +1,25 @@
-//! Looks up the credentials for `--user`.
+//! Looks up what a client needs: an application's password and the CA certificate.
 
 use anyhow::Result;
 
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::objects::SecretObject;
+use crate::kube::kubectl;
+use crate::kube::objects::{self, SecretObject};
+use crate::live::credentials::tls_secret::TlsSecret;
 use crate::live::observe::fetch_object;
-use crate::live::state::ClusterState;
+use crate::live::state::{BrokerPod, ClusterState};
 use crate::profile::{Release, parse, record};
 use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource};
 use crate::system::secret::Secret;
 use crate::text::mqctl;
 
 /// Finds a `users` entry. Without a local profile, uses the copy stored in the cluster.
-pub(super) fn find(release: &Release, state: &ClusterState, name: &str) -> Result<ApplicationUser> {
+pub(crate) fn find_user(
+    release: &Release,
+    state: &ClusterState,
+    name: &str,
+) -> Result<ApplicationUser> {
     let listed = if release.profile.discovered.is_some() {
         let recorded = state.secret_annotations.profile.as_deref().and_then(record::decode);
         parse::read_users(&recorded.unwrap_or_default())
@@ -23,7 +29,7 @@ pub(super) fn find(release: &Release, state: &ClusterState, name: &str) -> Resul
     Ok(users::find(&listed, name)?.clone())
 }
 
-pub(super) fn fetch_password(
+pub(crate) fn fetch_password(
     context: &Context,
     release: &Release,
     user: &ApplicationUser,
@@ -44,4 +50,30 @@ pub(super) fn fetch_password(
         failure = failure.hint(mqctl!["upgrade", release.profile.name]);
     }
     Err(failure.into())
+}
+
+/// Returns `ca.crt` from the readable Secrets that have both a certificate and its CA. Unless the
+/// profile names one, those are the Secrets that the pod uses.
+pub(crate) fn fetch_authority(
+    context: &Context,
+    release: &Release,
+    pod: Option<&BrokerPod>,
+) -> Result<Option<String>> {
+    let mut names = pod.map(|pod| pod.object.spec.secret_names()).unwrap_or_default();
+    if let Some(name) = release.profile.tls_secret() {
+        names = [name].into();
+    }
+    let names: Vec<String> = names.iter().map(|name| format!("secret/{name}")).collect();
+    if names.is_empty() {
+        return Ok(None);
+    }
+
+    let secrets = context.tools.read(&kubectl::get(&release.target, &names)).permitted()?;
+    let pem: String = objects::read_all::<SecretObject>(&secrets)?
+        .iter()
+        .map(TlsSecret::from_secret)
+        .filter(|secret| !secret.chain.is_empty())
+        .filter_map(|secret| secret.authorities_pem)
+        .collect();
+    Ok((!pem.is_empty()).then_some(pem))
 }
