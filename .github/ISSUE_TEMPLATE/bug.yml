@@ -23,6 +23,6 @@ body:
     attributes:
       label: Bundle
       description: >-
-        If the problem involves a cluster, run `mqctl bundle NAME` while it's still there, and attach the file.
+        If the problem involves a cluster, run `mqctl doctor NAME --bundle` while it's still there, and attach the file.
         mqctl removes secrets from it, but it does contain logs and the names of your queues, users and hosts,
         so look through it first.

@@ -97,8 +97,8 @@ fn namespaces(context: &Context, _: Option<&str>, offer: &dyn Fn(String)) {
 
 fn topics(_: &Context, _: Option<&str>, offer: &dyn Fn(String)) {
     let program = app::parser();
-    let commands = program.get_subcommands().map(Command::get_name);
-    commands.chain(app::help::TOPICS).map(str::to_owned).for_each(offer);
+    let commands = program.get_subcommands().filter(|command| !command.is_hide_set());
+    commands.map(Command::get_name).chain(app::help::TOPICS).map(str::to_owned).for_each(offer);
 }
 
 fn brokers(context: &Context, name: Option<&str>, offer: &dyn Fn(String)) {

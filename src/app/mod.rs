@@ -11,13 +11,12 @@ use crate::commands::backup::BackupCommand;
 use crate::commands::clients::ClientsCommand;
 use crate::commands::credentials::{self, CredentialsCommand};
 use crate::commands::definitions::DefinitionsCommand;
-use crate::commands::doctor::{self, bundle};
 use crate::commands::queues::QueuesCommand;
 use crate::commands::recover::{self, force_boot};
 use crate::commands::{
-    abandon, backup, clients, connect, ctl, definitions, delete, explain, export, expose, history,
-    init, inspect, install, list, logs, migrate, plan, queues, rebuild, restart, scale, start,
-    status, stop, upgrade, version,
+    abandon, backup, clients, connect, ctl, definitions, delete, doctor, explain, export, expose,
+    init, inspect, install, list, logs, migrate, plan, queues, rebuild, restart, start, status,
+    stop, upgrade, version,
 };
 use crate::context::Context;
 use crate::context::globals::Globals;
@@ -87,16 +86,13 @@ pub enum Command {
     Clients(clients::ClientsArgs),
     Backup(backup::BackupArgs),
     Doctor(doctor::DoctorArgs),
-    Bundle(bundle::BundleArgs),
     Stop(stop::StopArgs),
     Start(start::StartArgs),
     Restart(restart::RestartArgs),
-    Scale(scale::ScaleArgs),
     Delete(delete::DeleteArgs),
     Expose(expose::ExposeArgs),
     Migrate(migrate::MigrateArgs),
     Abandon(abandon::AbandonArgs),
-    History(history::HistoryArgs),
     Logs(logs::LogsArgs),
     Ctl(ctl::CtlArgs),
     Recover(recover::RecoverArgs),
@@ -108,6 +104,7 @@ pub enum Command {
     Export(export::ExportArgs),
     Explain(explain::ExplainArgs),
     Completions(completions::CompletionsArgs),
+    #[command(hide = true)]
     Man(man::ManArgs),
     Version(version::VersionArgs),
     Help(help::HelpArgs),
@@ -126,16 +123,13 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Backup(args) => backup::run(args, context),
         Command::Clients(args) => clients::run(args, context),
         Command::Doctor(args) => doctor::run(args, context),
-        Command::Bundle(args) => bundle::run(args, context),
         Command::Stop(args) => stop::run(args, context),
         Command::Start(args) => start::run(args, context),
         Command::Restart(args) => restart::run(args, context),
-        Command::Scale(args) => scale::run(args, context),
         Command::Delete(args) => delete::run(args, context),
         Command::Expose(args) => expose::run(args, context),
         Command::Migrate(args) => migrate::run(args, context),
         Command::Abandon(args) => abandon::run(args, context),
-        Command::History(args) => history::run(args, context),
         Command::Logs(args) => logs::run(args, context),
         Command::Ctl(args) => ctl::run(args, context),
         Command::Recover(args) => recover::run(args, context),
@@ -167,7 +161,6 @@ pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
         }
         Command::Install(_) => OperationKind::Install,
         Command::Plan(_) | Command::Upgrade(_) => OperationKind::Upgrade,
-        Command::Scale(args) => OperationKind::Scale(args.brokers),
         Command::Backup(args) => args.operation()?,
         Command::Restart(_) => OperationKind::Restart,
         Command::Stop(_) => OperationKind::Stop,
@@ -188,11 +181,9 @@ pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
 fn omitted_name(command: &Command) -> OmittedName {
     let is_harmless = match command {
         // The repairs among these ask for the release name before they lose any data.
-        Command::Bundle(_)
-        | Command::Connect(_)
+        Command::Connect(_)
         | Command::Doctor(_)
         | Command::ForceBoot(_)
-        | Command::History(_)
         | Command::Inspect(_)
         | Command::Install(_)
         | Command::Logs(_)
@@ -219,9 +210,10 @@ fn omitted_name(command: &Command) -> OmittedName {
 }
 
 /// The commands that `mqctl --help` opens with.
-const MAIN_COMMANDS: [(&str, &str); 9] = [
+const MAIN_COMMANDS: [(&str, &str); 10] = [
     ("init", "Create a profile, for a new cluster or an existing one"),
     ("install", "Install a cluster, or bring it up to date with its profile"),
+    ("plan", "Show what an installation or upgrade would change"),
     ("upgrade", "Apply profile changes, or upgrade RabbitMQ"),
     ("delete", "Uninstall a cluster but keep its data"),
     ("expose", "Make a cluster reachable from outside Kubernetes"),
@@ -232,13 +224,12 @@ const MAIN_COMMANDS: [(&str, &str); 9] = [
 ];
 
 /// The other commands get one line per group, so that the help fits on one screen.
-const OVERVIEW: [(&str, &[&str]); 6] = [
-    ("Monitor", &["list", "logs", "queues", "clients", "history"]),
-    ("Configure", &["plan", "inspect", "definitions", "credentials", "export"]),
-    ("Operate", &["connect", "scale", "restart", "stop", "start", "ctl"]),
-    ("Move data", &["backup", "migrate"]),
-    ("Troubleshoot", &["explain", "bundle", "abandon", "rebuild"]),
-    ("Set up mqctl", &["completions", "man", "version", "help"]),
+const OVERVIEW: [(&str, &[&str]); 5] = [
+    ("Monitor", &["list", "logs", "queues", "clients"]),
+    ("Configure", &["inspect", "definitions", "credentials", "export"]),
+    ("Operate", &["connect", "restart", "stop", "start", "backup", "migrate", "ctl"]),
+    ("Troubleshoot", &["explain", "abandon", "rebuild"]),
+    ("Set up mqctl", &["completions", "version", "help"]),
 ];
 
 /// Returns the full CLI definition, including every command's arguments and help.
@@ -284,8 +275,8 @@ mod tests {
         listed.sort_unstable();
 
         let parser = parser();
-        let mut commands: Vec<&str> =
-            parser.get_subcommands().map(clap::Command::get_name).collect();
+        let visible = parser.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut commands: Vec<&str> = visible.map(clap::Command::get_name).collect();
         commands.sort_unstable();
 
         assert_eq!(listed, commands);

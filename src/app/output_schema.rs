@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::man;
 use crate::commands::{
-    backup, clients, connect, credentials, definitions, doctor, explain, export, history, inspect,
-    list, logs, plan, queues, recover, status, version,
+    backup, clients, connect, credentials, definitions, doctor, explain, export, inspect, list,
+    logs, plan, queues, recover, status, version,
 };
 use crate::diagnosis::health::unknown::Unreadable;
 use crate::engine::report::ReportSection;
@@ -35,7 +35,6 @@ const DOCUMENTS: &[fn(&mut SchemaGenerator) -> Schema] = &[
     document::<export::ExportDocument<'_>>,
     document::<doctor::page::Findings<'_>>,
     document::<doctor::all_releases::FindingsList<'_>>,
-    document::<history::History<'_>>,
     document::<logs::lines::LogLine<'_>>,
     document::<man::Manual<'_>>,
     document::<queues::peek::page::MessagesDocument<'_>>,

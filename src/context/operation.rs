@@ -14,8 +14,6 @@ pub enum OperationKind {
     Upgrade,
     /// An upgrade that temporarily deletes the StatefulSet.
     RecreateStatefulSet,
-    /// Holds the target broker count.
-    Scale(u32),
     Restart,
     Stop,
     Start,
@@ -56,8 +54,7 @@ impl OperationKind {
             Self::Install
             | Self::InstallWithoutChart
             | Self::Upgrade
-            | Self::RecreateStatefulSet
-            | Self::Scale(_) => deploys || deletes,
+            | Self::RecreateStatefulSet => deploys || deletes,
             Self::Restart | Self::Start => deploys || deletes || *next == Self::Stop,
             Self::Delete | Self::Purge => {
                 deploys || deletes || matches!(next, Self::Stop | Self::Start)
@@ -82,7 +79,6 @@ impl OperationKind {
             Self::Install
                 | Self::InstallWithoutChart
                 | Self::Upgrade
-                | Self::Scale(_)
                 | Self::Restart
                 | Self::Start
                 | Self::Migrate
@@ -93,11 +89,7 @@ impl OperationKind {
     pub(crate) fn deploys(&self) -> bool {
         matches!(
             self,
-            Self::Install
-                | Self::InstallWithoutChart
-                | Self::Upgrade
-                | Self::RecreateStatefulSet
-                | Self::Scale(_)
+            Self::Install | Self::InstallWithoutChart | Self::Upgrade | Self::RecreateStatefulSet
         )
     }
 

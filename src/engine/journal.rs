@@ -274,7 +274,6 @@ impl<'a> Journals<'a> {
 fn describe_command(context: &Context) -> String {
     let command = &context.globals.command;
     match context.operation {
-        Some(OperationKind::Scale(brokers)) => format!("{command} {brokers}"),
         Some(OperationKind::Purge) => format!("{command} --purge"),
         Some(OperationKind::RotateCookie) => format!("{command} --cookie"),
         _ => command.clone(),

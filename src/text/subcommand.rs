@@ -22,13 +22,12 @@ pub(crate) enum Subcommand {
     Plan,
     Rebuild,
     Recover,
-    Scale,
     Start,
     Upgrade,
 }
 
 impl Subcommand {
-    /// Parses the first word of a command such as `scale 5` or `credentials show`.
+    /// Parses the first word of a command such as `delete --purge` or `credentials show`.
     pub(crate) fn of(command: &str) -> Option<Self> {
         command.split(' ').next()?.parse().ok()
     }

@@ -269,10 +269,15 @@ fn next_steps(live: &Live) -> Vec<Text> {
     let is_stopped = live.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
 
     let next = match old_size {
-        _ if is_incomplete && profile.discovered.is_none() => mqctl!["install", name],
-        _ if is_stopped && !restarts_brokers(live) => live.start_command(profile),
-        Some(brokers) if operation.is_some() => mqctl!["scale", name, brokers],
-        _ => mqctl!["status", name],
+        _ if is_incomplete && profile.discovered.is_none() => mqctl!["install", name].into(),
+        _ if is_stopped && !restarts_brokers(live) => live.start_command(profile).into(),
+        Some(brokers) if operation.is_some() => {
+            text![
+                format!("set `replicas: {brokers}` in the profile, then run "),
+                mqctl!["upgrade", name]
+            ]
+        }
+        _ => mqctl!["status", name].into(),
     };
     let mut lines = vec![Text::from("Abandoned the interrupted command.")];
 
@@ -287,7 +292,7 @@ fn next_steps(live: &Live) -> Vec<Text> {
         }
         Some(_) if live.journal.unfinished_changes().next().is_some() => lines.push(text![
             "The profile may still contain the change. To see the old values, run: ",
-            mqctl!["history", name]
+            mqctl!["status", name, "-v"]
         ]),
         _ => {}
     }

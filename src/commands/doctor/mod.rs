@@ -4,6 +4,7 @@
 //! groups them by their cause. With `--wait`, this repeats until the release is healthy.
 
 use std::ops::ControlFlow::{Break, Continue};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -42,7 +43,12 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// Exits with 0 if the release is healthy, 4 if it has errors or a broker isn't running yet, and 69
 /// if its health is unknown because something couldn't be read. Failing clients show up in the first
 /// line, but don't affect the exit code.
+///
+/// --bundle saves the findings, profile, logs, events, configuration and definitions to an archive,
+/// and exits with 0 even if the release is unhealthy. Secrets are masked, but names and addresses
+/// aren't, so review the files before you share them.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 #[command(after_help = "\
 Examples:
   mqctl doctor prodmq                         diagnose once
@@ -50,6 +56,7 @@ Examples:
   mqctl doctor prodmq --wait --timeout 5m     repeat until it is healthy
   mqctl doctor prodmq --only COOKIE           check one code only
   mqctl doctor prodmq --fail-on warning       fail on warnings too
+  mqctl doctor prodmq --bundle                save a support bundle
   mqctl doctor -o json | jq .findings         print the findings as JSON")]
 pub struct DoctorArgs {
     /// Profile or release name
@@ -73,6 +80,14 @@ pub struct DoctorArgs {
     /// Exit with 2 if there are warnings but no errors
     #[arg(long)]
     pub detailed_exitcode: bool,
+    /// Save a support bundle, with secrets masked
+    #[arg(long, conflicts_with_all = [
+        "all_namespaces", "wait", "only", "suppress", "fail_on", "detailed_exitcode",
+    ])]
+    pub bundle: bool,
+    /// Write the bundle to this file (default: RELEASE-bundle-TIME.tar.gz)
+    #[arg(short, long, value_name = "PATH", requires = "bundle")]
+    pub file: Option<PathBuf>,
 }
 
 /// The lowest severity that makes a release unhealthy.
@@ -83,6 +98,10 @@ pub enum FailOn {
 }
 
 pub(crate) fn run(args: &DoctorArgs, context: &Context) -> Result<ExitCode> {
+    if args.bundle {
+        return bundle::run(args, context);
+    }
+
     let filter = CodeFilter {
         only: args.only.clone(),
         suppress: args.suppress.clone(),

@@ -116,10 +116,12 @@ const SYNONYMS: &[Synonyms] = &[
         effect: "restarts one broker at a time",
     },
     Synonyms {
-        words: "grow shrink replicas",
-        command: "scale NAME 5",
-        effect: "changes the number of brokers",
+        words: "scale grow shrink replicas",
+        command: "upgrade NAME",
+        effect: "after you set `replicas` in the profile",
     },
+    Synonyms { words: "history", command: "status NAME -v", effect: "shows who changed what" },
+    Synonyms { words: "bundle", command: "doctor NAME --bundle", effect: "saves a support bundle" },
     Synonyms {
         words: "debug diagnose fix repair troubleshoot",
         command: "doctor NAME",
@@ -131,7 +133,7 @@ const SYNONYMS: &[Synonyms] = &[
         effect: "recreates volumes; keeps definitions, not messages",
     },
     Synonyms {
-        words: "lint validate",
+        words: "check lint validate",
         command: "plan --offline NAME",
         effect: "validates a profile",
     },
@@ -144,6 +146,12 @@ const SYNONYMS: &[Synonyms] = &[
         words: "render template gitops",
         command: "export NAME manifests",
         effect: "prints manifests for kubectl or GitOps",
+    },
+    Synonyms { words: "chart", command: "export chart DIR", effect: "writes the built-in chart" },
+    Synonyms {
+        words: "profile schema",
+        command: "export schema",
+        effect: "prints the JSON Schema for profiles",
     },
 ];
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::history::{self, PastCommand};
 use super::last_backup::LastBackup;
 use super::report::{Phase, StatusReport};
 use crate::diagnosis::finding::Finding;
@@ -57,6 +58,9 @@ pub(crate) struct StatusDocument<'a> {
     messages: MessageTotals,
     clients: Option<Activity>,
     credentials_agree: Option<bool>,
+    /// The last 50 commands that changed the release, oldest first. Null if the journal is
+    /// unreadable.
+    history: Option<Vec<PastCommand<'a>>>,
 }
 
 impl Document for StatusDocument<'_> {}
@@ -196,6 +200,7 @@ impl StatusReport<'_> {
             messages,
             clients: self.activity(),
             credentials_agree: self.credentials_agree(),
+            history: history::past_commands(state),
         }
     }
 

@@ -18,6 +18,7 @@ use crate::text::{Text, mqctl};
 use crate::ui::screen::{InterimPage, Stream};
 use report::StatusReport;
 
+mod history;
 pub(crate) mod json;
 pub(crate) mod last_backup;
 mod page;
@@ -29,6 +30,9 @@ pub(crate) mod report;
 /// where each broker is running and whether it's safe to stop right now. Queues are counted on the
 /// broker that hosts their leader.
 ///
+/// With -v, also lists the last 50 commands that changed the release, with their results and the
+/// profile's old values. This history outlives the release and contains no secrets.
+///
 /// Exits with 0 if the release is healthy, 4 if it's unhealthy, stopped or not installed, and 69 if
 /// its health is unknown because something couldn't be read. Drift from the profile doesn't affect
 /// the exit code.
@@ -36,6 +40,7 @@ pub(crate) mod report;
 #[command(after_help = "\
 Examples:
   mqctl status prodmq                           show an overview
+  mqctl status prodmq -v                        also show who changed what
   mqctl status prodmq -o json | jq .verdict     print the verdict only")]
 pub struct StatusArgs {
     /// Profile or release name
@@ -76,7 +81,7 @@ fn fetch_report<'a>(
 
     // If brokers are slow to respond, show an interactive user what we have so far.
     let show_interim: ShowInterim<'_> = &|so_far, awaited| {
-        let mut page = StatusReport::new(context, so_far, secrets, None).ok()?.page();
+        let mut page = StatusReport::new(context, so_far, secrets, None).ok()?.page(context);
         page.line(format!("Still waiting for {}", awaited.join(", ")));
         InterimPage::show(&page)
     };
@@ -90,7 +95,11 @@ fn fetch_report<'a>(
 }
 
 fn frame(context: &Context, report: &StatusReport<'_>) -> Frame {
-    if context.json() { Frame::Json(report.document().into()) } else { Frame::Page(report.page()) }
+    if context.json() {
+        Frame::Json(report.document().into())
+    } else {
+        Frame::Page(report.page(context))
+    }
 }
 
 /// Suggests a command if the error doesn't already. Errors with a code point to `mqctl explain`.

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use super::history;
 use super::report::{Phase, StatusReport};
 use crate::chart::profile_hint;
+use crate::context::Context;
 use crate::diagnosis::forecast::drift::{Difference, DriftKind};
 use crate::diagnosis::health::verdict::Verdict;
 use crate::error::code::ErrorCode;
@@ -33,7 +35,7 @@ fn fact(heading: impl Into<Text>, text: impl Into<Text>) -> Fact {
 }
 
 impl StatusReport<'_> {
-    pub(super) fn page(&self) -> Page {
+    pub(super) fn page(&self, context: &Context) -> Page {
         let phase = self.phase();
         let mut body = Page::new();
 
@@ -58,6 +60,11 @@ impl StatusReport<'_> {
             }
         }
         body.append(failed_read::page(&self.failed));
+
+        if context.globals.verbose > 0 {
+            body.blank();
+            body.append(history::page(&self.state, context.now().as_second()));
+        }
 
         // For a stopped or deleted release, the page already suggests a command.
         let has_next_command = matches!(phase, Phase::Stopped | Phase::NotInstalled);
@@ -296,7 +303,7 @@ impl StatusReport<'_> {
         if last_deploy.is_some_and(|entry| entry.outcome == Some(Outcome::Failed))
             && self.drift.iter().any(Difference::is_fixed_by_upgrade)
         {
-            let show = mqctl!["history", self.release.profile.name];
+            let show = mqctl!["status", self.release.profile.name, "-v"];
             facts.push(fact(
                 "warning",
                 text!["the last change failed; before you retry, see ", show],

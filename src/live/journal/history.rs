@@ -21,7 +21,7 @@ pub struct Entry {
     pub time: Timestamp,
     /// `USER@HOST`, as reported by that machine.
     pub user: String,
-    /// Such as `queues purge` or `scale 5`.
+    /// Such as `queues purge` or `delete --purge`.
     pub command: String,
     /// What the plan said it would do.
     pub summary: String,

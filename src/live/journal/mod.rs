@@ -52,7 +52,7 @@ pub struct Journal {
     /// The StatefulSet that an operation has temporarily deleted.
     pub saved_stateful_set: Option<SavedStatefulSet>,
     /// The broker count before a shutdown other than `mqctl stop`. It can't be inferred from the
-    /// volumes, because `scale` keeps the volumes of removed brokers.
+    /// volumes, because scale-downs keep the volumes of removed brokers.
     pub size_before_shutdown: Option<u32>,
     /// Set from a shutdown in which pod 0 stopped last until the next start. The built-in chart
     /// doesn't need it.

@@ -48,7 +48,6 @@ impl Operation {
 
     pub(super) fn is_valid(&self) -> bool {
         match self {
-            Self::Plain(OperationKind::Scale(brokers)) => (1..=MAX_BROKERS).contains(brokers),
             Self::Plain(kind) => !kind.records_itself(),
             Self::SwitchChart(switch) => switch.is_valid(),
             Self::Rebuild(rebuild) => rebuild.queue_type.as_deref().is_none_or(is_dns_name),

@@ -95,8 +95,8 @@ pub(crate) const RESTART_PERMISSIONS: [Permission; 4] = [
 pub(crate) const RENEWAL_PERMISSIONS: [Permission; 3] =
     [("create", "", "secrets"), ("patch", "", "secrets"), ("create", "", "pods/exec")];
 
-/// The permissions that `stop`, `start` and `restart` may need. `scale` needs these on top of the
-/// upgrade permissions.
+/// The permissions that `stop`, `start` and `restart` may need. A scale-down needs these on top of
+/// the upgrade permissions.
 pub(crate) const STOP_PERMISSIONS: [Permission; 7] = [
     ("get", "", "pods"),
     ("list", "", "pods"),

@@ -105,7 +105,6 @@ impl ClusterState {
             | Kind::MoveVolumes
             | Kind::Recover
             | Kind::RotateCookie => true,
-            Kind::Scale(brokers) => *brokers < set.replicas,
             Kind::Install | Kind::Upgrade | Kind::RecreateStatefulSet => {
                 journal.deploy_options.as_ref().is_some_and(|options| options.prune)
             }
@@ -318,7 +317,6 @@ impl Unfinished {
             OperationKind::RecreateStatefulSet => {
                 ("the StatefulSet replacement", mqctl!["upgrade", name, "--recreate-statefulset"])
             }
-            OperationKind::Scale(brokers) => ("scaling", mqctl!["scale", name, brokers]),
             OperationKind::Restart => ("a restart", mqctl!["restart", name]),
             OperationKind::Migrate => ("the migration", mqctl!["migrate", name]),
             OperationKind::SwitchChart => ("the chart switch", mqctl!["migrate", name]),

@@ -8,6 +8,7 @@ use anyhow::Result;
 
 use crate::chart::ResourceNames;
 use crate::context::Context;
+use crate::diagnosis::health::queue_faults::{self, QueueFault};
 use crate::engine::execution::{Execution, timed_out};
 use crate::engine::roll_call::CheckApplications;
 use crate::engine::{Guard, Step, Task, wait};
@@ -88,7 +89,7 @@ impl MajorityGuard {
             None if is_complete => return Ok(()),
             None => "not all brokers are ready and in the same cluster".to_owned(),
         };
-        let failure = refusal(ErrorCode::NotWhole, &message);
+        let mut failure = refusal(ErrorCode::NotWhole, &message);
 
         let lacks_members =
             cluster.queues.iter().any(|queue| queue.online.len() != queue.members.len());
@@ -96,12 +97,16 @@ impl MajorityGuard {
             return Err(failure.hint(mqctl!["doctor", name]));
         }
 
-        // Nothing is broken: a queue has too few members.
-        let scale = mqctl!["scale", name, profile.replicas]
-            .comment("gives every queue a member on every broker");
+        // Nothing is broken: a queue has too few members. `recover` only adds the ones that the
+        // queue was declared with, and the error's page says how to add more.
+        let faults = queue_faults::find(cluster, &self.release.names.pods);
+        if faults.iter().any(QueueFault::is_too_small) {
+            failure = failure.hint(mqctl!["recover", name].comment("adds the missing members"));
+        }
+
         let stop_and_start = text![mqctl!["stop", name], " && ", mqctl!["start", name]]
             .comment("restarts all brokers, with downtime");
-        Err(failure.hint(scale).hint(stop_and_start))
+        Err(failure.hint(stop_and_start))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Brings a release in line with its profile, for `install`, `upgrade`, `plan` and `scale`.
+//! Brings a release in line with its profile, for `install`, `upgrade` and `plan`.
 //! `prepare` turns a `ChangeRequest` into a `ReleaseChange`, and `planner` turns that into steps.
 
 pub(crate) mod change_preview;

@@ -77,9 +77,6 @@ pub struct OptIns<'a> {
     pub feature_flags: bool,
     /// Also enable the other stable feature flags at the end.
     pub all_feature_flags: bool,
-    /// Give every quorum queue and stream a member on every broker, even if the broker count
-    /// doesn't change.
-    pub scale: bool,
     /// The release still exists even though the state omits it, because a rebuild will delete it
     /// before installing.
     pub replaces_release: bool,

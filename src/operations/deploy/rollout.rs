@@ -142,7 +142,7 @@ pub(super) fn stops_brokers(change: &ReleaseChange<'_>) -> bool {
 /// Warns if a restart or a membership change will give streams new leaders.
 pub(super) fn stream_warning(change: &ReleaseChange<'_>) -> Option<Text> {
     let running = change.statuses().count();
-    let scales = change.opt_ins.scale || running != change.release.names.pods.len();
+    let scales = running != change.release.names.pods.len();
     if !(scales || (stops_brokers(change) && running > 1)) {
         return None;
     }

@@ -7,10 +7,6 @@ use serde_json::{Value, json};
 use crate::profile::shortcuts::is_version;
 use crate::system::yaml::{self, Document};
 
-pub(crate) fn with_replicas(text: &str, replicas: u32) -> Option<String> {
-    with_field(text, &["replicas"], replicas.into())
-}
-
 /// Sets `image.tag` if the profile uses that field, and `version` otherwise. `merged` is the
 /// profile text including inherited fields.
 pub(crate) fn with_tag(text: &str, merged: &str, tag: &str) -> Option<String> {
@@ -136,9 +132,9 @@ mod tests {
             ),
             (r#"{"namespace":"q"}"#, r#"{"replicas": 5, "namespace":"q"}"#),
         ] {
-            assert_eq!(with_replicas(text, 5).as_deref(), Some(expected));
+            assert_eq!(with_field(text, &["replicas"], 5.into()).as_deref(), Some(expected));
         }
-        assert_eq!(with_replicas("replicas: 3\n- namespace\n", 5), None);
+        assert_eq!(with_field("replicas: 3\n- namespace\n", &["replicas"], 5.into()), None);
     }
 
     #[test]

@@ -97,7 +97,10 @@ fn break_the_image(world: &World) {
 
 /// Returns `doctor`'s findings, after checking that a new bundle has them too, but no canaries.
 pub(crate) fn same_findings(world: &World) -> Value {
-    let saved = world.mqctl(&["bundle", NAME, "--file", "b.tar.gz", "-o", "json"]).expect(0).json();
+    let saved = world
+        .mqctl(&["doctor", NAME, "--bundle", "--file", "b.tar.gz", "-o", "json"])
+        .expect(0)
+        .json();
     assert_eq!([&saved["warnings"], &saved["failedReads"]], [&json!([]), &json!([])], "{saved:#}");
     let files = canaries::unpack(&world.work().join("b.tar.gz"));
     canaries::assert_none(&files);

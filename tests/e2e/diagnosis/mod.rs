@@ -1,4 +1,4 @@
-//! What `status`, `doctor`, `logs`, `bundle` and the evidence report. Faults that have a fix are
+//! What `status`, `doctor`, `logs`, bundles and the evidence report. Faults that have a fix are
 //! covered by the drill.
 
 pub(crate) mod blank_volume;

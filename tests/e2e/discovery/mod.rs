@@ -109,7 +109,7 @@ fn diagnoses_a_deployment(world: &mut World) {
 
     assert!(mqctl(world, "logs").expect(0).stdout.contains("Server startup complete"));
     mqctl(world, "definitions export --file backup.json").expect(0);
-    mqctl(world, "bundle --file bundle.tar.gz").expect(0);
+    mqctl(world, "doctor --bundle --file bundle.tar.gz").expect(0);
 
     // The refusals suggest kubectl commands.
     for command in ["stop mq --yes", "start mq --yes"] {

@@ -124,7 +124,10 @@ fn two_in_parallel(cluster: &mut Cluster) {
     cluster.comes_back_unaided(&[&["mq-0"], &["mq-1"]]);
     cluster.comes_back_unaided(&[&["mq-0", "mq-1"]]);
 
-    let plan = cluster.world().mqctl(&["scale", NAME, "3", "--dry-run"]).everything();
+    let world = &mut cluster.release.world;
+    world.set_field("/replicas", 3.into());
+    let plan = world.mqctl(&["plan", NAME]).everything();
+    world.set_field("/replicas", 2.into());
     assert!(plan.contains("podManagementPolicy: OrderedReady"), "{plan}");
 }
 

@@ -82,7 +82,11 @@ fn with_flux(world: &World) {
 
     // Flux would remove the new broker again, and the cluster would lose its majority.
     world.become_cluster_admin();
-    let scale = ["scale", NAME, "2", "--yes"];
+    let mut profile = world.profile.clone();
+    profile["replicas"] = 2.into();
+    std::fs::write(world.work().join("profiles/mq.yaml"), profile.to_string())
+        .expect("the profile");
+    let scale = ["upgrade", NAME, "--yes"];
     run_as_admin(world, first_hint(&refused(world.mqctl(&scale))));
     let scaled = world.mqctl(&scale).expect(0);
     assert!(scaled.stdout.contains("Make the same change in Git"), "{}", scaled.summary());

@@ -84,13 +84,14 @@ fn copies(world: &mut World) {
 
 fn forgotten_broker(world: &mut World) {
     world.install();
-    let scale_down = ["scale", NAME, "1", "--confirm", NAME];
+    let scale_down = ["upgrade", NAME, "--confirm", NAME];
     let size =
         |world: &World| world.namespace.object("statefulset", NAME)["spec"]["replicas"].clone();
 
     // With the right timing, the kill lands before the StatefulSet is scaled. A recovery and
     // `abandon` must both bring the broker back.
     for recovery_hint in [&ABANDON[..], &AUTO] {
+        world.set_field("/replicas", 1.into());
         kill_after(world, &scale_down, "Removed mq-2 from the cluster");
         assert_eq!(size(world), 3, "the kill came too late");
         world.set_field("/replicas", 3.into());
@@ -100,6 +101,6 @@ fn forgotten_broker(world: &mut World) {
         world.assert_healthy();
     }
 
-    let history = world.mqctl(&["history", NAME]).expect(0).stdout;
+    let history = world.mqctl(&["status", NAME, "-v"]).expect(0).stdout;
     assert!(history.contains("replicas: 3 -> 1") && history.contains("interrupted"), "{history}");
 }

@@ -61,15 +61,15 @@ fn outdated_plan() {
     world.install();
     let elsewhere = world.root().join("elsewhere");
     std::fs::create_dir_all(elsewhere.join("profiles")).expect("a directory");
-    let profile =
-        format!("protected: true\n{}", serde_yaml::to_string(&world.profile).expect("YAML"));
+    let mut larger = world.profile.clone();
+    larger["replicas"] = 3.into();
+    let profile = format!("protected: true\n{}", serde_yaml::to_string(&larger).expect("YAML"));
     std::fs::write(elsewhere.join("profiles/mq.yaml"), profile).expect("the profile");
 
     world.set_field("/values/podLabels", json!({"team": "shop"}));
     let mut upgrade = open_terminal(&world, &["upgrade", NAME]);
     upgrade.exp_string("Continue?").expect("a prompt");
-    World::run(world.mqctl_command(&["scale", NAME, "3", "--yes"]).current_dir(&elsewhere))
-        .expect(0);
+    World::run(world.mqctl_command(&["upgrade", NAME, "--yes"]).current_dir(&elsewhere)).expect(0);
     let pods = world.namespace.pods();
 
     upgrade.send_line("y").expect("a terminal takes keys");

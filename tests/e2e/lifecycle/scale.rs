@@ -1,4 +1,4 @@
-//! `mqctl scale`, `replicas` in the profile and `mqctl restart`, with queues of every type. Each
+//! `replicas` in the profile and `mqctl restart`, with queues of every type. Each
 //! run is killed one step later than the previous one.
 
 use std::time::Duration;
@@ -101,10 +101,8 @@ fn down_up_and_restart(world: &mut World) {
     let password = with_queues(world);
     let pods = world.namespace.pods();
     world.mqctl(&RESTART).expect(78).assert_stderr(&["-2`: `quorum-of-1`, `stream-of-1`"]);
-    world
-        .mqctl(&["scale", NAME, "1", "--yes"])
-        .expect(64)
-        .assert_stderr(&["`classic-on-2` (20 messages)"]);
+    world.set_field("/replicas", 1.into());
+    world.mqctl(&UPGRADE).expect(64).assert_stderr(&["`classic-on-2` (20 messages)"]);
     assert_eq!(world.namespace.pods(), pods, "a refusal stops no broker");
 
     let volumes = world.namespace.list("persistentvolumeclaims");
@@ -116,16 +114,8 @@ fn down_up_and_restart(world: &mut World) {
         &format!("Removed {} from the cluster", world.pod(1)),
         &format!("Stopped {}", world.pod(1)),
     ];
-    scale(
-        world,
-        1,
-        &[&["Updated profiles/mq.yaml"], &down[..], &["Upgraded the Helm release"]].concat(),
-    );
-    scale(
-        world,
-        3,
-        &["Updated profiles/mq.yaml", "Upgraded the Helm release", "3 brokers are ready"],
-    );
+    scale(world, 1, &[&down[..], &["Upgraded the Helm release"]].concat());
+    scale(world, 3, &["Upgraded the Helm release", "3 brokers are ready"]);
     let uids = |claims: &[Value]| {
         claims.iter().map(|claim| claim["metadata"]["uid"].clone()).collect::<Vec<_>>()
     };
@@ -179,18 +169,15 @@ fn with_queues(world: &World) -> String {
     password
 }
 
-/// Kills the command after each of these steps, finishes it, and checks the cluster, profile and
-/// queues.
+/// Kills the command after each of these steps, finishes it, and checks the cluster and queues.
 fn scale(world: &mut World, brokers: usize, steps: &[&str]) {
-    let args = ["scale", NAME, &brokers.to_string(), "--confirm", NAME];
+    world.set_field("/replicas", brokers.into());
+    let args = ["upgrade", NAME, "--confirm", NAME];
     for words in steps {
         kill_after(world, &args, words);
     }
     world.mqctl(&args).expect(0);
-    world.profile["replicas"] = brokers.into();
-    let written =
-        std::fs::read_to_string(world.work().join("profiles/mq.yaml")).expect("the profile");
-    assert_eq!(written, world.profile.to_string());
+
     world.assert_healthy();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     assert!(world.mqctl(&args).expect(0).stdout.contains("nothing to change"));

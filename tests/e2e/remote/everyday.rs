@@ -102,10 +102,10 @@ fn kuberc_does_not_cancel_deletions(world: &World) {
 }
 
 fn history_has_the_kubernetes_identity(world: &World) {
-    let history = succeed(world, &["history", NAME, "-o", "json"]).json();
+    let status = succeed(world, &["status", NAME, "-o", "json"]).json();
     let identity = format!("system:serviceaccount:{}:user-admin", world.namespace.0);
-    let user = history["entries"][0]["user"].as_str().expect("a user");
-    assert!(user.contains(&identity), "{history:#}");
+    let user = status["history"][0]["user"].as_str().expect("a user");
+    assert!(user.contains(&identity), "{status:#}");
 }
 
 /// The `view` role can't read Secrets, which include Helm's release records.

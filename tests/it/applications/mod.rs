@@ -381,7 +381,7 @@ fn closing_needs_the_name_and_announces_a_deleted_queue() {
 #[test]
 fn a_bundle_has_the_same_findings_and_no_other_pods() {
     let world = with_misbehaving_clients();
-    world.run(&["bundle", "prodmq", "--file", "evidence.tar.gz"]).assert_exit(0);
+    world.run(&["doctor", "prodmq", "--bundle", "--file", "evidence.tar.gz"]).assert_exit(0);
     let files = crate::canaries::unpack(&world.path("work/evidence.tar.gz"));
     let page = &files["findings.txt"];
     assert!(page.contains(&format!("held by pod shop/{MAILER_POD}")), "{page}");

@@ -1,4 +1,4 @@
-//! `mqctl bundle` writes one archive that contains `doctor`'s report and its evidence.
+//! `doctor --bundle` writes one archive that contains `doctor`'s report and its evidence.
 
 mod secrets;
 
@@ -17,7 +17,7 @@ use crate::harness::objects::{self, PASSWORD};
 use crate::harness::world::{SECRETS_FILE, World};
 
 const FILE: &str = "work/b.tar.gz";
-const BUNDLE: [&str; 4] = ["bundle", "prodmq", "--file", "b.tar.gz"];
+const BUNDLE: [&str; 5] = ["doctor", "prodmq", "--bundle", "--file", "b.tar.gz"];
 
 fn files(world: &World) -> BTreeMap<String, String> {
     canaries::unpack(&world.path(FILE))
@@ -27,7 +27,8 @@ fn files(world: &World) -> BTreeMap<String, String> {
 #[track_caller]
 fn assert_same_findings(world: &World, target: &[&str]) -> String {
     let live = world.run(&[&["doctor", "-v"], target].concat());
-    let saved = world.run(&[&["bundle", "--file", "b.tar.gz"], target].concat()).assert_exit(0);
+    let saved =
+        world.run(&[&["doctor", "--bundle", "--file", "b.tar.gz"], target].concat()).assert_exit(0);
     assert!(saved.changes().is_empty(), "{saved}");
 
     let report = files(world).remove("findings.txt").unwrap();
@@ -57,7 +58,7 @@ fn writes_one_private_archive_of_readable_files() {
     assert_eq!(run.wrote, ["work/b.tar.gz (600)"]);
     let files = files(&world);
     assert_snapshot!(run.output() + &files.keys().cloned().collect::<Vec<_>>().join("\n"), @r"
-    $ mqctl bundle prodmq --file b.tar.gz   [exit 0]
+    $ mqctl doctor prodmq --bundle --file b.tar.gz   [exit 0]
     Saved b.tar.gz (22 files). Verdict: unhealthy
     bundle.json
     definitions.json
@@ -89,8 +90,8 @@ fn writes_one_private_archive_of_readable_files() {
 #[test]
 fn names_the_file_after_the_release_and_prints_json() {
     let world = one_pod_without_image();
-    world.run(&["bundle", "prodmq", "--dry-run"]).assert_exit(0).assert_unchanged();
-    let run = world.run(&["bundle", "prodmq", "-o", "json"]).assert_exit(0);
+    world.run(&["doctor", "prodmq", "--bundle", "--dry-run"]).assert_exit(0).assert_unchanged();
+    let run = world.run(&["doctor", "prodmq", "--bundle", "-o", "json"]).assert_exit(0);
     let json = run.json();
     assert_eq!(
         [&json["kind"], &json["verdict"], &json["written"]],
@@ -166,10 +167,19 @@ fn keeps_an_error_far_before_the_end_of_a_log() {
 }
 
 #[test]
+fn rejects_flags_that_would_be_ignored() {
+    let world = World::new();
+    for flags in [["--bundle", "--wait"], ["--bundle", "--only=COOKIE"], ["--file", "b.tar.gz"]] {
+        world.run(&[&["doctor", "prodmq"][..], &flags].concat()).assert_exit(64);
+    }
+}
+
+#[test]
 fn does_not_replace_other_files() {
     let world = one_pod_without_image();
-    let run =
-        world.run(&["bundle", "prodmq", "--file", &SECRETS_FILE["work/".len()..]]).assert_exit(64);
+    let run = world
+        .run(&["doctor", "prodmq", "--bundle", "--file", &SECRETS_FILE["work/".len()..]])
+        .assert_exit(64);
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: `--file`: `profiles/prodmq.secrets.yaml` is neither a new file nor an earlier bundle; nothing was changed

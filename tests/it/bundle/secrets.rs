@@ -1,4 +1,4 @@
-//! Plants canary secrets everywhere `mqctl bundle` reads, and checks that none reaches the archive.
+//! Plants canary secrets everywhere a bundle reads, and checks that none reaches the archive.
 
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};

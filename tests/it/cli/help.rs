@@ -79,7 +79,7 @@ fn overview_opens_with_the_main_commands() {
     let names: Vec<&str> = rows.filter_map(|row| row.split_whitespace().next()).collect();
     assert_eq!(
         names.join(" "),
-        "init install upgrade delete expose status doctor recover force-boot"
+        "init install plan upgrade delete expose status doctor recover force-boot"
     );
 }
 

@@ -20,7 +20,10 @@ fn synonyms_lead_to_the_right_command() {
         ("exec", "ctl NAME -- status"),
         ("shell", "connect NAME --"),
         ("password", "credentials show"),
-        ("shrink", "scale"),
+        ("shrink", "upgrade NAME"),
+        ("scale", "upgrade NAME"),
+        ("history", "status NAME -v"),
+        ("bundle", "doctor NAME --bundle"),
     ] {
         for args in [&["-n", "shop", word, "prodmq", "--yes"][..], &["help", word]] {
             let run = world.run(args).assert_exit(64);
@@ -92,4 +95,17 @@ fn asks_for_a_name_unless_exactly_one_profile_exists() {
     world.remove("work/profiles/prodmq.yaml");
     let run = world.run(&["install"]).assert_exit(64);
     assert!(run.stderr.contains("no profiles were found\nhint: mqctl init prodmq"), "{run}");
+}
+
+#[test]
+fn former_commands_name_their_successors() {
+    let world = World::new();
+    for (args, successor) in [
+        (["check", "prodmq"], "mqctl plan --offline NAME"),
+        (["chart", "export"], "mqctl export chart DIR"),
+        (["profile", "schema"], "mqctl export schema"),
+    ] {
+        let run = world.run(&args).assert_exit(64);
+        assert!(run.hint().starts_with(successor), "{run}");
+    }
 }

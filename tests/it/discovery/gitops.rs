@@ -167,7 +167,6 @@ fn abandoning_a_stop_that_stopped_nothing_resumes_the_sync() {
 fn a_change_that_git_would_revert_needs_a_pause_that_outlasts_it() {
     let edited = || with_edited_profile("", "resources: {limits: {memory: 2Gi}}\n");
     let active = with_flux(edited(), &json!({}), &json!({}));
-    assert_refusal(&active.run(&["scale", "prodmq", "5", "--yes"]), 78);
     let refusal = assert_refusal(&active.run(&UPGRADE), 78);
     assert!(refusal.contains("would revert this change"), "{refusal}");
     assert!(refusal.contains(r#""mqctl/suspended-for":null"#), "{refusal}");

@@ -54,7 +54,7 @@ fn status_recover_and_bundles_see_the_file_too() {
         assert!(run.output().contains("waiting for tables from peers"), "{run}");
     }
 
-    world.run(&["bundle", "rmq", "--file", "bundle.tar.gz"]).assert_exit(0);
+    world.run(&["doctor", "rmq", "--bundle", "--file", "bundle.tar.gz"]).assert_exit(0);
     let mut tar = std::process::Command::new("tar");
     let contents = tar.arg("-xzOf").arg(world.path("work/bundle.tar.gz")).output().unwrap().stdout;
     let contents = String::from_utf8_lossy(&contents);

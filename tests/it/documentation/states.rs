@@ -20,6 +20,7 @@ use crate::fixtures::plain_helm::{bitnami, installed_by_helm, stable};
 use crate::fixtures::queues::{
     with_messages, with_recorded_queues, with_removed_queue, with_replaceable_broker,
 };
+use crate::fixtures::releases::wanting_brokers;
 use crate::fixtures::releases::{
     on_three_nodes, reachable_release, unmanaged_release, wanting_larger_volumes,
     wanting_more_memory,
@@ -33,6 +34,7 @@ pub fn given(state: &str) -> World {
         "a profile" => ready_to_install(),
         "a running release" => reachable_release(),
         "a release with queues" => with_messages(World::installed()),
+        "fewer brokers in the profile" => wanting_brokers(1),
         "a changed profile" => wanting_more_memory(),
         "larger volumes in the profile" => wanting_larger_volumes(),
         "a changed definitions file" => with_removed_queue(),

@@ -1,4 +1,4 @@
-//! `mqctl history`, and what each change adds to it.
+//! The history in `status`, and what each change adds to it.
 
 use serde_json::{Value, json};
 
@@ -7,9 +7,9 @@ use crate::harness::objects::{self, PASSWORD};
 use crate::harness::world::{JOURNAL, PROFILE, World};
 
 fn entries(world: &World) -> Vec<Value> {
-    let run = world.run(&["history", "prodmq", "-o", "json"]).assert_exit(0);
+    let run = world.run(&["status", "prodmq", "-o", "json"]);
     run.assert_unchanged();
-    run.json()["entries"].as_array().unwrap().clone()
+    run.json()["history"].as_array().unwrap().clone()
 }
 
 /// The most recently applied profile.
@@ -36,8 +36,9 @@ fn shows_who_did_what_and_how_it_ended() {
     );
     assert!(entries[0]["user"].as_str().unwrap().starts_with("alice@"));
 
-    let page = world.run(&["history", "prodmq"]).assert_exit(0).stdout;
+    let page = world.run(&["status", "prodmq", "-v"]).stdout;
     assert!(page.contains("alice@") && page.contains("mqctl abandon prodmq"), "{page}");
+    assert!(!world.run(&["status", "prodmq"]).stdout.contains("alice@"));
 }
 
 #[test]
@@ -49,7 +50,7 @@ fn shows_the_old_values_of_the_profile_without_secrets() {
 
     let change = json!({"field": "values.podLabels.a", "old": ["old"], "new": ["b"]});
     assert_eq!(entries(&world)[0]["changes"][0], change);
-    let page = world.run(&["history", "prodmq"]).stdout;
+    let page = world.run(&["status", "prodmq", "-v"]).stdout;
     assert!(page.contains("values.podLabels.a: old -> b"), "{page}");
 
     let journal = std::fs::read_to_string(world.path(JOURNAL)).unwrap();
@@ -61,6 +62,19 @@ fn outlives_a_purge() {
     let world = World::installed();
     world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert_eq!(entries(&world)[0]["command"], "delete --purge");
+
+    let page = world.run(&["status", "prodmq", "-v"]).assert_exit(4).stdout;
+    assert!(page.contains("delete --purge   succeeded"), "{page}");
+}
+
+#[test]
+fn a_damaged_journal_is_not_an_empty_history() {
+    let world = World::installed();
+    world.record("history", &json!("damaged"));
+
+    assert!(world.run(&["status", "prodmq", "-o", "json"]).json()["history"].is_null());
+    let page = world.run(&["status", "prodmq", "-v"]).stdout;
+    assert!(page.contains("The history is unknown"), "{page}");
 }
 
 #[test]

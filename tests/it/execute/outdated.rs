@@ -46,13 +46,12 @@ fn edit(world: &World, file: &str, change: impl FnOnce(&mut Value)) {
 
 #[test]
 fn no_command_runs_its_plan_on_a_release_that_was_scaled() {
-    let commands: [&[&str]; 10] = [
+    let commands: [&[&str]; 9] = [
         &["upgrade", "prodmq"],
         &["delete", "prodmq"],
         &["delete", "prodmq", "--purge"],
         &["stop", "prodmq"],
         &["restart", "prodmq"],
-        &["scale", "prodmq", "5"],
         &["expose", "prodmq"],
         &["rebuild", "prodmq"],
         &["credentials", "rotate", "prodmq"],
@@ -138,11 +137,12 @@ fn pruning_spares_a_queue_that_has_received_messages_meanwhile() {
 }
 
 #[test]
-fn scaling_does_not_overwrite_a_profile_that_was_edited_meanwhile() {
+fn an_upgrade_does_not_overwrite_a_profile_that_was_edited_meanwhile() {
     let world = with_queues(World::installed());
     let edited = format!("{PROFILE}# ask the shop team before a change\n");
 
-    agree_too_late(&world, &["scale", "prodmq", "5"], || world.profile("prodmq", &edited));
+    let upgrade = ["upgrade", "prodmq", "--to", "4.3.99"];
+    agree_too_late(&world, &upgrade, || world.profile("prodmq", &edited));
     assert_eq!(std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap(), edited);
 }
 

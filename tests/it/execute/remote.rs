@@ -310,6 +310,6 @@ fn identity_and_time_come_from_the_api_server() {
     lease["spec"]["renewTime"] = yesterday.to_string().into();
     world.object("lease.prodmq-mqctl", &lease);
 
-    let entry = &world.run(&["history", "prodmq", "-o", "json"]).json()["entries"][0];
+    let entry = &world.run(&["status", "prodmq", "-o", "json"]).json()["history"][0];
     assert_eq!([&entry["user"], &entry["result"]], ["alice@example.com", "running"]);
 }

@@ -25,11 +25,10 @@ const RECREATE: &str = "upgrade prodmq --recreate-statefulset";
 /// A command, and the world in which it changes something.
 type Case = (&'static str, fn() -> World);
 
-const CASES: [Case; 12] = [
+const CASES: [Case; 11] = [
     ("install prodmq", World::with_secrets),
     ("upgrade prodmq", wanting_more_memory),
     (RECREATE, wanting_larger_volumes),
-    ("scale prodmq 3", wanting_more_memory),
     ("restart prodmq", || with_queues(World::installed())),
     ("stop prodmq", World::installed),
     ("start prodmq", stopped),
@@ -300,9 +299,9 @@ fn killed_migration_is_recorded_on_the_old_release() {
 fn operation_of_another_computer_is_half_done_only_without_renewals() {
     let world = with_doctor_probes(World::installed());
     let mut lease = objects::foreign_lease(45);
-    world.record("operation", &json!({"scale": 5}));
+    world.record("operation", &json!("upgrade"));
 
-    for (renewed, finish) in [("2999", None), ("2020", Some("mqctl scale prodmq 5"))] {
+    for (renewed, finish) in [("2999", None), ("2020", Some("mqctl upgrade prodmq"))] {
         lease["spec"]["renewTime"] = format!("{renewed}-01-01T00:00:00.000000Z").into();
         world.object("lease.prodmq-mqctl", &lease);
         assert_eq!(status(&world)["unfinished"]["finish"].as_str(), finish);
@@ -313,7 +312,7 @@ fn operation_of_another_computer_is_half_done_only_without_renewals() {
 #[test]
 fn abandon_brings_back_a_broker_that_the_cluster_has_forgotten() {
     let world = World::installed();
-    world.record("operation", &json!({"scale": 1}));
+    world.record("operation", &json!("upgrade"));
     for pod in objects::PODS {
         let mut status = objects::broker_status(pod);
         status["login"] = true.into();

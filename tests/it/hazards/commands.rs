@@ -14,6 +14,7 @@ use crate::fixtures::migrations::{on_bitnami, ready_to_migrate};
 use crate::fixtures::network::listen_on_node_port;
 use crate::fixtures::outages::{all_brokers_waiting, ordered_deadlock, stopped_on_chart};
 use crate::fixtures::queues::{with_messages, with_replaceable_broker};
+use crate::fixtures::releases::wanting_brokers;
 use crate::fixtures::releases::wanting_more_memory;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
@@ -65,21 +66,20 @@ impl Row {
     }
 }
 
+/// The flag only tells this row apart from the other upgrade.
+pub(super) const SCALE_DOWN: &str = "upgrade prodmq --namespace rabbitmq";
 pub(super) const SWITCH: &str = "migrate prodmq --chart builtin";
 pub(super) const SIDE_BY_SIDE: &str = "migrate prodmq --chart builtin --as prodmq-next";
 
 /// These never look at a release, have no profile yet, or run until Ctrl-C.
 const LEFT_OUT: [&str; 7] = ["completions", "connect", "explain", "help", "init", "man", "version"];
 
-const READS: [&str; 13] = [
+const READS: [&str; 10] = [
     "backup list",
-    "bundle",
     "clients list",
     "credentials show",
     "definitions export",
-    "doctor",
     "export",
-    "history",
     "inspect",
     "logs",
     "plan",
@@ -112,13 +112,15 @@ fn with_arguments() -> Vec<Row> {
 
     vec![
         Row::new(Reads, "list"),
+        Row::new(Reads, "doctor prodmq"),
+        Row::new(Reads, "doctor prodmq --bundle"),
         Row::new(Reads, "export prodmq values"),
         Row::new(Reads, "backup list prodmq").given(restorable),
         Row::new(Reads, "queues show prodmq emails").given(with_misbehaving_clients),
         Row::new(Reads, "definitions diff prodmq").given(with_definitions),
         Row::new(Deploys, "install prodmq").given(wanting_more_memory),
         Row::new(Deploys, "upgrade prodmq").given(wanting_more_memory),
-        Row::new(Deploys, "scale prodmq 2"),
+        Row::new(Deploys, SCALE_DOWN).given(|| with_doctor_probes(wanting_brokers(2))),
         Row::new(Deploys, "rebuild prodmq"),
         Row::new(Deploys, "backup restore prodmq 2026-01-01T02-00-00Z").given(with_sound_archives),
         Row::new(Deploys, SWITCH).given(on_bitnami),

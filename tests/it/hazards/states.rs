@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use stand_in::Call;
 
 use super::calls;
+use super::commands::SCALE_DOWN;
 use super::commands::{SIDE_BY_SIDE, SWITCH};
 use crate::fixtures::admission::{OVER_LIMIT, deny_pods};
 use crate::fixtures::backups::restore_interrupted_at;
@@ -124,7 +125,11 @@ pub(super) fn profile_with_fewer_brokers() -> Hazard {
 }
 
 pub(super) fn profile_with_more_brokers() -> Hazard {
-    Hazard { cause: |world| add_to_profile(world, "replicas: 5\n"), ..Hazard::default() }
+    let cause = |world: &World| {
+        let profile = fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
+        world.profile("prodmq", &(profile.replace("replicas: 2\n", "") + "replicas: 5\n"));
+    };
+    Hazard { cause, ..Hazard::default() }
 }
 
 pub(super) fn profile_with_another_version_and_storage() -> Hazard {
@@ -132,7 +137,7 @@ pub(super) fn profile_with_another_version_and_storage() -> Hazard {
         cause: |world| add_to_profile(world, "version: 4.3.99\nstorage: {size: 20Gi}\n"),
         is_harmful: |call| call.stdin.contains("4.3.99") || call.line().contains("20Gi"),
         yields_to_release_name: false,
-        exempt: &["install", "upgrade", "scale", "rebuild", "backup restore", SIDE_BY_SIDE],
+        exempt: &["install", "upgrade", "rebuild", "backup restore", SIDE_BY_SIDE],
         ..Hazard::default()
     }
 }
@@ -365,7 +370,7 @@ pub(super) fn new_pod_is_denied() -> Hazard {
         is_harmful: replaces_pods,
         yields_to_release_name: false,
         // These don't bring the pods back, or repair brokers that are already down.
-        exempt: &["stop", "delete", "start", "scale", "recover", "force-boot", SIDE_BY_SIDE],
+        exempt: &["stop", "delete", "start", SCALE_DOWN, "recover", "force-boot", SIDE_BY_SIDE],
         ..Hazard::default()
     }
 }

@@ -277,5 +277,5 @@ fn the_next_installation_cannot_start_only_some_of_the_brokers() {
     world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let secret =
         std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
-    assert!(!secret.contains("deleted-brokers"), "a later `scale` would make the number wrong");
+    assert!(!secret.contains("deleted-brokers"), "scaling later would make the number wrong");
 }

@@ -1,4 +1,4 @@
-//! `mqctl stop`, `start`, `restart`, `scale` and `delete`.
+//! `mqctl stop`, `start`, `restart` and `delete`, and scaling.
 
 mod dead_letters;
 mod delete;

@@ -117,8 +117,6 @@ fn refuses_a_restart_that_costs_a_queue_its_majority() {
     ];
     assert_snapshot!(texts.concat(), @"
     error: 2 queues would have no majority without `prodmq-1`: `alone`, `pair`; nothing was changed
-    hint: mqctl scale prodmq 3
-          # gives every queue a member on every broker
     hint: mqctl stop prodmq && mqctl start prodmq
           # restarts all brokers, with downtime
     see: mqctl explain NOT-WHOLE
@@ -129,6 +127,17 @@ fn refuses_a_restart_that_costs_a_queue_its_majority() {
     hint: mqctl doctor prodmq
     see: mqctl explain NOT-WHOLE
     ");
+}
+
+#[test]
+fn suggests_recover_for_a_queue_that_lacks_declared_members() {
+    let mut queue = queue_with_members("alone", "quorum", &[1], &[1]);
+    queue["size"] = 3.into();
+    let world = World::installed();
+    world.respond(LIST_QUEUES, 0, &queue_listing(&[0, 1, 2], &[queue]), "");
+
+    let run = world.run(&RESTART).assert_exit(78);
+    assert!(run.stderr.contains("hint: mqctl recover prodmq"), "{run}");
 }
 
 #[test]

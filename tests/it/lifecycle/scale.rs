@@ -1,4 +1,4 @@
-//! `mqctl scale`, and `replicas` in the profile, change brokers and queue members together.
+//! `replicas` in the profile changes brokers and queue members together.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -8,27 +8,22 @@ use crate::fixtures::commands::DOCTOR;
 use crate::fixtures::queues::{
     LIST_QUEUES, broker_names, queue_listing, queue_with_members, with_messages,
 };
-use crate::fixtures::releases::without_drift;
+use crate::fixtures::releases::{wanting_brokers, without_drift};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
-const DOWN: [&str; 5] = ["scale", "prodmq", "2", "--confirm", "prodmq"];
-
-fn profile(world: &World) -> String {
-    std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap()
-}
+const DOWN: [&str; 4] = ["upgrade", "prodmq", "--confirm", "prodmq"];
+const PLAN: [&str; 4] = ["plan", "prodmq", "-o", "json"];
 
 fn refused(world: &World, args: &[&str], code: i32) -> Transcript {
-    let before = profile(world);
     let run = world.run(args).assert_exit(code);
     run.assert_unchanged();
-    assert_eq!(profile(world), before);
     run
 }
 
 fn with_set(change: impl FnOnce(&mut Value)) -> World {
-    let world = with_messages(World::installed());
+    let world = wanting_brokers(2);
     let mut set = objects::stateful_set(3, &world.digest());
     change(&mut set);
     world.object("statefulset.prodmq", &set);
@@ -44,10 +39,8 @@ fn steps(run: &Transcript) -> Vec<String> {
 
 #[test]
 fn moves_members_before_a_broker_leaves() {
-    let world = with_messages(World::installed());
-    let run = refused(&world, &["scale", "prodmq", "2", "--dry-run", "-o", "json"], 0);
+    let run = refused(&wanting_brokers(2), &PLAN, 0);
     assert_snapshot!(steps(&run).join("\n"), @"
-    changes Update profiles/prodmq.yaml
     reads Save the definitions
     changes Move queue members
     destroys Remove prodmq-2 from the cluster
@@ -62,23 +55,19 @@ fn moves_members_before_a_broker_leaves() {
 
 #[test]
 fn adds_members_after_brokers_have_joined() {
-    let world = with_messages(World::installed());
-    let run = refused(&world, &["scale", "prodmq", "5", "--dry-run", "-o", "json"], 0);
+    let run = refused(&wanting_brokers(5), &PLAN, 0);
     assert_snapshot!(steps(&run).join("\n"), @"
-    changes Update profiles/prodmq.yaml
     changes Upgrade the Helm release
     waits Wait for 2 brokers to start
     reads Test the login
     changes Add queue members
     reads Verify the release
     ");
-    let run = refused(&world, &["scale", "prodmq", "3"], 0);
-    assert!(run.stdout.contains("nothing to change"), "{run}");
 }
 
 #[test]
 fn needs_the_release_name_to_lose_classic_queues() {
-    let run = refused(&with_messages(World::installed()), &["scale", "prodmq", "2", "--yes"], 64);
+    let run = refused(&wanting_brokers(2), &["upgrade", "prodmq", "--yes"], 64);
     assert!(run.stderr.contains("lost with `prodmq-2`: `mails` (12 messages)"), "{run}");
     assert!(run.stderr.contains("--confirm prodmq"), "{run}");
 }
@@ -88,24 +77,20 @@ fn keeps_the_pod_of_a_broker_that_cannot_leave() {
     let world = World::installed();
     world.refuse("*members:leave", "1 queues still need this broker");
     let world = with_messages(world);
-    let run = world.run(&DOWN).assert_exit(1);
-    assert!(
-        run.stderr.contains("still need this broker") && !run.changing_verbs().contains(&"scale"),
-        "{run}"
-    );
-    assert_eq!(profile(&world), PROFILE.replace("namespace", "replicas: 2\nnamespace"));
-    let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(1);
-    assert!(
-        run.stderr.contains("still need this broker") && !run.changing_verbs().contains(&"scale"),
-        "{run}"
-    );
+    world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
+
+    for _ in 0..2 {
+        let run = world.run(&DOWN).assert_exit(1);
+        assert!(run.stderr.contains("still need this broker"), "{run}");
+        assert!(!run.changing_verbs().contains(&"scale"), "{run}");
+    }
 }
 
 #[test]
 fn does_not_roll_back_to_the_old_number_of_brokers() {
-    let world = with_messages(World::installed());
+    let world = wanting_brokers(2);
     world.object("release", &objects::release("pending-upgrade", "2"));
-    let run = refused(&world, &["scale", "prodmq", "2", "--dry-run"], 0);
+    let run = refused(&world, &["upgrade", "prodmq", "--dry-run"], 0);
     assert!(
         run.stdout.contains("Delete the Helm release record") && !run.stdout.contains("Roll back"),
         "{run}"
@@ -117,10 +102,11 @@ fn refuses_to_remove_brokers_from_an_unhealthy_cluster() {
     let with_answer = |code, text: &str| {
         let world = World::installed();
         world.respond(LIST_QUEUES, code, text, "");
+        world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
         with_messages(world)
     };
     let stuck = [queue_with_members("orders", "quorum", &[0, 1, 2], &[2])];
-    let unscheduled = with_messages(World::installed());
+    let unscheduled = wanting_brokers(2);
     unscheduled.object("pod.prodmq-2", &objects::pod(PODS[2], &objects::unscheduled()));
     let scaled_by_hand = with_set(|set| set["spec"]["replicas"] = 2.into());
     let deletes = with_set(|set| {
@@ -147,8 +133,7 @@ fn refuses_to_remove_brokers_from_an_unhealthy_cluster() {
     hint: mqctl doctor prodmq
     see: mqctl explain FEWER-NODES
     error: `prodmq-2` is a member of the cluster and must be running to leave it; nothing was changed
-    hint: mqctl scale prodmq 3
-          # starts it; then try again
+    hint: replicas: 3   # in the profile, to start it; scale down afterward
     see: mqctl explain FEWER-NODES
     error: Kubernetes would delete the volumes of `prodmq` when its brokers stop (`whenScaled: Delete`); nothing was changed
     hint: kubectl --context test --namespace rabbitmq patch statefulset prodmq --patch '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}'
@@ -157,42 +142,23 @@ fn refuses_to_remove_brokers_from_an_unhealthy_cluster() {
 }
 
 #[test]
-fn refuses_a_new_version_and_impossible_numbers() {
+fn refuses_fewer_brokers_together_with_a_new_version() {
     let world = with_messages(World::installed());
-    for brokers in ["0", "10", "many"] {
-        assert!(refused(&world, &["scale", "prodmq", brokers], 64).calls.is_empty());
-    }
-    world.profile("prodmq", &format!("{PROFILE}version: 4.2.5\n"));
+    world.profile("prodmq", &format!("{PROFILE}replicas: 2\nversion: 4.2.5\n"));
+
     let run = refused(&world, &DOWN, 78);
     assert!(run.stderr.contains("together with the RabbitMQ version"), "{run}");
 }
 
 #[test]
-fn replicas_in_the_profile_have_the_same_steps_as_scale() {
-    for (replicas, member_step) in
-        [("2", "changes Move queue members"), ("5", "changes Add queue members")]
-    {
-        let world = with_messages(World::installed());
-        let by_scale =
-            steps(&refused(&world, &["scale", "prodmq", replicas, "--dry-run", "-o", "json"], 0));
-        assert_eq!(by_scale[0], "changes Update profiles/prodmq.yaml");
-        assert!(by_scale.iter().any(|step| step == member_step), "{by_scale:?}");
-
-        world.profile("prodmq", &format!("{PROFILE}replicas: {replicas}\n"));
-        for command in [&["plan"][..], &["upgrade", "--dry-run"], &["install", "--dry-run"]] {
-            let run = refused(&world, &[command, &["prodmq", "-o", "json"]].concat(), 0);
-            assert_eq!(steps(&run), by_scale[1..], "{run}");
+fn install_and_upgrade_scale_as_planned() {
+    for world in [wanting_brokers(2), wanting_brokers(5)] {
+        let planned = steps(&refused(&world, &PLAN, 0));
+        for command in ["upgrade", "install"] {
+            let run = refused(&world, &[command, "prodmq", "--dry-run", "-o", "json"], 0);
+            assert_eq!(steps(&run), planned, "{run}");
         }
     }
-}
-
-#[test]
-fn upgrade_needs_the_release_name_to_lose_classic_queues() {
-    let world = with_messages(World::installed());
-    world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
-
-    let run = refused(&world, &["upgrade", "prodmq", "--yes"], 64);
-    assert!(run.stderr.contains("lost with `prodmq-2`: `mails` (12 messages)"), "{run}");
 }
 
 #[test]
@@ -315,13 +281,34 @@ fn upgrade_adds_missing_members() {
 }
 
 #[test]
-fn only_scale_changes_a_queue_that_was_declared_with_one_member() {
+fn only_ctl_changes_a_queue_that_was_declared_with_one_member() {
     let world = with_single_members(1);
     assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).json()["warnings"], json!([]));
     refused(&world, &["plan", "prodmq", "--detailed-exitcode"], 0);
 
-    let run = refused(&world, &["scale", "prodmq", "3", "--dry-run", "-o", "json"], 0);
-    assert_eq!(steps(&run), ["changes Add queue members", "reads Verify the release"]);
+    for tool in [["rabbitmq-queues", "add_member"], ["rabbitmq-streams", "add_replica"]] {
+        world.respond(&format!("kubectl * exec *{}*", tool[1]), 0, "added", "");
+        let ctl = ["ctl", "prodmq", "--confirm", "prodmq", "--"];
+        let run = world.run(&[&ctl[..], &tool, &["orders", "rabbit@prodmq-1"]].concat());
+        assert!(run.assert_exit(0).stdout.contains("added"));
+    }
+}
+
+/// Either the new brokers have already joined, or the user took back a scale-down.
+#[test]
+fn upgrade_places_all_members_after_scaling_was_interrupted() {
+    for (old, new) in [("1", "3"), ("3", "1")] {
+        let world = with_single_members(1);
+        let entry = json!({
+            "time": "2026-01-01T00:00:00Z", "user": "ci", "command": "upgrade", "summary": "",
+            "changes": [{"field": "replicas", "old": [old], "new": [new]}], "outcome": null,
+        });
+        world.record("operation", &json!("upgrade"));
+        world.record("history", &json!([entry]));
+
+        let run = refused(&world, &PLAN, 0);
+        assert!(run.stdout.contains("one per broker for quorum queues and streams"), "{run}");
+    }
 }
 
 #[test]
@@ -351,7 +338,7 @@ fn install_on_kept_volumes_adds_missing_members() {
 
 /// Three brokers, which the next revision reduces to two.
 fn before_scaling_down() -> World {
-    let world = with_messages(World::installed());
+    let world = wanting_brokers(2);
     let change = |file: &str, change: &dyn Fn(&mut Value)| {
         let text = std::fs::read_to_string(world.path(file)).unwrap();
         let mut object: Value = serde_json::from_str(&text).unwrap();
@@ -376,7 +363,7 @@ fn before_scaling_down() -> World {
 }
 
 #[test]
-fn next_run_completes_a_killed_scale() {
+fn next_run_completes_a_killed_scale_down() {
     World::after_each_kill(before_scaling_down, &DOWN, |world| {
         // A broker is stopped only after it has left, and then the others no longer list it.
         if !world.path("cluster/pod.prodmq-2").exists() {
@@ -392,6 +379,21 @@ fn next_run_completes_a_killed_scale() {
 
         world.run(&DOWN).assert_exit(0);
         assert!(!world.path("cluster/pod.prodmq-2").exists());
-        assert!(profile(world).contains("replicas: 2"));
     });
+}
+
+#[test]
+fn abandon_ends_a_killed_scale_down_and_says_how_to_go_back() {
+    let world = before_scaling_down();
+    let mut secret = objects::secret(objects::COOKIE, objects::PASSWORD);
+    let applied = objects::base64(&format!("{PROFILE}replicas: 3\n"));
+    secret["metadata"]["annotations"]["mqctl/profile"] = applied.into();
+    world.object("secret.prodmq-mqctl-credentials", &secret);
+    world.run_killed("kill/before", "*members:leave*", &DOWN);
+
+    let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
+    let advice = "set `replicas: 3` in the profile, then run mqctl upgrade prodmq";
+    assert!(run.output().contains(advice), "{run}");
+    assert!(world.path("cluster/pod.prodmq-2").exists());
+    assert!(world.run(&["status", "prodmq", "-o", "json"]).json()["unfinished"].is_null());
 }

@@ -5,6 +5,7 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use crate::fixtures::queues::with_messages;
+use crate::fixtures::releases::wanting_brokers;
 use crate::fixtures::releases::{
     DEPLOYED_MANIFEST, installed_with, with_edited_profile, with_next_manifest,
 };
@@ -213,8 +214,7 @@ fn a_restart_counts_connections_and_transient_messages() {
 
 #[test]
 fn a_scale_down_does_not_count_the_leaving_broker_as_a_restart() {
-    let world = with_messages(World::installed());
-    let page = world.run(&["scale", "prodmq", "2", "--dry-run"]).assert_exit(0).stdout;
+    let page = wanting_brokers(2).run(&["plan", "prodmq"]).assert_exit(0).stdout;
     assert!(page.contains("Stop prodmq-2") && !page.contains("Restarts"), "{page}");
 
     // If the pod template changes too, all brokers get it before one of them leaves.

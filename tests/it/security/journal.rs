@@ -163,7 +163,6 @@ fn forge(world: &World, kind: &OperationKind) {
         | Kind::InstallWithoutChart
         | Kind::Upgrade
         | Kind::RecreateStatefulSet
-        | Kind::Scale(_)
         | Kind::Stop
         | Kind::Start
         | Kind::Delete
@@ -190,9 +189,24 @@ fn no_record_makes_a_stop_or_a_delete_the_first_fix() {
         "migrate prodmq",
     ];
     let kinds = json!([
-        "install", "install-without-chart", "upgrade", "recreate-stateful-set", {"scale": 1},
-        "restart", "stop", "start", "delete", "purge", "migrate", "switch-chart", "rebuild",
-        "backup", "restore", "move-volumes", "recover", "rotate-password", "rotate-cookie",
+        "install",
+        "install-without-chart",
+        "upgrade",
+        "recreate-stateful-set",
+        "restart",
+        "stop",
+        "start",
+        "delete",
+        "purge",
+        "migrate",
+        "switch-chart",
+        "rebuild",
+        "backup",
+        "restore",
+        "move-volumes",
+        "recover",
+        "rotate-password",
+        "rotate-cookie",
         "start-with-new-cookie",
     ]);
 

@@ -489,7 +489,7 @@ fn json_says_that_the_release_was_not_read() {
     let world = World::installed();
     world.respond("kubectl *", 1, "", "Unable to connect to the server");
 
-    for command in ["status", "doctor", "bundle", "recover --evidence-only"] {
+    for command in ["status", "doctor", "doctor --bundle", "recover --evidence-only"] {
         let args: Vec<&str> = command.split(' ').chain(["prodmq", "-o", "json"]).collect();
         let run = world.run(&args).assert_exit(69);
         assert_eq!(run.json()["kind"], "Unreadable", "{run}");

@@ -7,6 +7,7 @@ use super::rollback::{change_leading_to, out_of_memory};
 use crate::fixtures::admission::{OVER_LIMIT, by_policy, deny_pods};
 use crate::fixtures::cluster::edit_object;
 use crate::fixtures::commands::UPGRADE;
+use crate::fixtures::releases::wanting_brokers;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects::PODS;
 use crate::harness::world::World;
@@ -177,10 +178,9 @@ fn a_service_account_that_helm_has_yet_to_create_is_no_denial() {
 
 #[test]
 fn nothing_is_asked_unless_a_working_broker_is_replaced() {
-    let scale_down = ["scale", "prodmq", "2", "--dry-run"];
-    for command in [&["stop", "prodmq", "--yes"][..], &["delete", "prodmq", "--yes"], &scale_down] {
-        let world = World::installed();
+    for command in [["stop", "--yes"], ["delete", "--yes"], ["upgrade", "--dry-run"]] {
+        let world = wanting_brokers(2);
         deny_pods(&world, &[("*", OVER_LIMIT)]);
-        world.run(command).assert_exit(0);
+        world.run(&[&command[..], &["prodmq"]].concat()).assert_exit(0);
     }
 }

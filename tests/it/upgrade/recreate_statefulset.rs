@@ -306,17 +306,6 @@ fn rejects_impossible_volume_changes_with_alternatives() {
     hint: storage: {size: 8Gi}   # in the profile
     see: mqctl explain VOLUMES
     ");
-    let class = with_next_manifest(
-        &DEPLOYED_MANIFEST.replace("spec: {resources", "spec: {storageClassName: fast, resources"),
-    );
-    class.profile("prodmq", &format!("{PROFILE}storage: {{class: fast}}\n"));
-    class.object("storageclass.fast", &objects::named("StorageClass", "fast"));
-    assert_snapshot!(refused(&class.run(&["scale", "prodmq", "3", "--yes"])), @"
-    error: the volumes use class standard, but the profile specifies fast; nothing was changed
-    hint: mqctl upgrade prodmq
-          # copies the data to new volumes
-    see: mqctl explain VOLUMES
-    ");
     let fixed = wanting_larger_volumes();
     let words = "Error from server (Forbidden): persistentvolumeclaims \"data-prodmq-0\" is forbidden: only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
     fixed.respond("kubectl * patch persistentvolumeclaim * --dry-run=server", 1, "", words);

@@ -1,4 +1,4 @@
-//! `mqctl bundle NAME`: saves the evidence about a release to an archive, with secrets masked.
+//! `mqctl doctor NAME --bundle`: saves the evidence to an archive, with secrets masked.
 //!
 //! A bundle contains `doctor`'s report, the calls behind it and their responses.
 
@@ -6,12 +6,12 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use clap::Args;
 use flate2::read::GzDecoder;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::DoctorArgs;
 use super::page::{CodeFilter, Diagnosis};
 use crate::context::Context;
 use crate::diagnosis::doctor::collect::{DoctorInput, examine};
@@ -40,28 +40,6 @@ mod evidence;
 mod helm_record;
 mod redact;
 
-/// Save a support bundle for a release, with secrets masked
-///
-/// The archive contains everything `mqctl doctor` reads and finds, plus the profile, logs, events,
-/// configuration and definitions. Passwords, Erlang cookies, keys and tokens are masked. Names and
-/// addresses aren't, so review the files before you share them.
-///
-/// The archive is readable only by you, and nothing in the cluster changes. Exits with 0 once the
-/// archive is written, even if the release is unhealthy.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  mqctl bundle prodmq --file prodmq.tar.gz     save a bundle
-  mqctl bundle prodmq                          save it under a dated name")]
-pub struct BundleArgs {
-    /// Profile or release name
-    #[arg(value_name = "NAME")]
-    pub name: Option<String>,
-    /// Write to this file (default: RELEASE-bundle-TIME.tar.gz)
-    #[arg(short, long, value_name = "PATH")]
-    pub file: Option<PathBuf>,
-}
-
 /// A bundle that hasn't been written to disk yet.
 struct NewBundle {
     files: Files,
@@ -70,7 +48,7 @@ struct NewBundle {
     warnings: Vec<&'static str>,
 }
 
-/// The result of `bundle`.
+/// The result of `doctor --bundle`.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename = "Bundle", rename_all = "camelCase")]
 pub(crate) struct BundleDocument<'a> {
@@ -87,7 +65,7 @@ pub(crate) struct BundleDocument<'a> {
 
 impl Document for BundleDocument<'_> {}
 
-pub(crate) fn run(args: &BundleArgs, context: &Context) -> Result<ExitCode> {
+pub(super) fn run(args: &DoctorArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     let time = context.now().strftime("%Y-%m-%dT%H-%M-%SZ");
     let dir = format!("{}-bundle-{time}", release.name());

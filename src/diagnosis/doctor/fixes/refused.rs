@@ -5,14 +5,13 @@ use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::text::{Subcommand, mqctl};
 
-/// The commands in fixes that need every broker to be ready.
-const NEED_READY_BROKERS: [Subcommand; 2] = [Subcommand::Migrate, Subcommand::Scale];
-
 pub(crate) fn defer(snapshot: &Snapshot, finding: &mut Finding) {
     // An interrupted operation can be resumed in the state that it left behind.
     let resumes = matches!(finding.code, ErrorCode::Unfinished | ErrorCode::Migration);
+
+    // A migration needs every broker to be ready.
     let is_refused =
-        snapshot.in_trouble().next().is_some() && finding.fix.runs_any(&NEED_READY_BROKERS);
+        snapshot.in_trouble().next().is_some() && finding.fix.runs_any(&[Subcommand::Migrate]);
     if resumes || finding.is_error() || !is_refused {
         return;
     }

@@ -10,13 +10,8 @@ use crate::text::{Subcommand, mqctl};
 /// The commands in fixes that apply a profile.
 const DEPLOYS: [Subcommand; 2] = [Subcommand::Install, Subcommand::Upgrade];
 /// The other commands in fixes that need one.
-const NEED_PROFILE: [Subcommand; 5] = [
-    Subcommand::Credentials,
-    Subcommand::Delete,
-    Subcommand::Plan,
-    Subcommand::Rebuild,
-    Subcommand::Scale,
-];
+const NEED_PROFILE: [Subcommand; 4] =
+    [Subcommand::Credentials, Subcommand::Delete, Subcommand::Plan, Subcommand::Rebuild];
 
 pub(crate) fn adapt(snapshot: &Snapshot, finding: &mut Finding) {
     let Some(live) = &snapshot.profile.discovered else { return };

@@ -46,8 +46,7 @@ pub(crate) struct ScaleInput<'a> {
 /// queues to read.
 pub(crate) fn live_replicas(request: &ChangeRequest<'_>) -> Option<u32> {
     let live = request.state.stateful_set.as_ref()?.replicas;
-    let is_scaling = request.changes_replicas() || request.opt_ins.scale;
-    (is_scaling && live > 0 && !request.opt_ins.without_chart).then_some(live)
+    (request.changes_replicas() && live > 0 && !request.opt_ins.without_chart).then_some(live)
 }
 
 /// Refuses a change that the cluster isn't ready for.
@@ -88,12 +87,8 @@ fn require_only_scaling(
 
     let message = "cannot change the number of brokers together with the RabbitMQ version or TLS \
          between brokers";
-    let hint = if request.opt_ins.scale {
-        mqctl!["upgrade", profile.name].comment("with the current `replicas`; then try again")
-    } else {
-        Text::setting(format!("replicas: {}", input.live))
-            .comment("in the profile; scale in a separate upgrade")
-    };
+    let hint = Text::setting(format!("replicas: {}", input.live))
+        .comment("in the profile; scale in a separate upgrade");
     Err(refusal(ErrorCode::NotWhole, message).hint(hint))
 }
 
@@ -107,7 +102,7 @@ pub(crate) fn add_members(
     }
 
     let misplaced = input.and_then(ScaleInput::count_misplaced);
-    if has_joining_brokers(change) || (change.opt_ins.scale && misplaced != Some(0)) {
+    if has_joining_brokers(change) || (places_members(change) && resumes_scaling(change)) {
         Some(place_members(change.release, Verb::ADD, misplaced))
     } else if may_lack_members(change) {
         Some(add_missing_members(change.release))
@@ -124,10 +119,26 @@ fn has_joining_brokers(change: &ReleaseChange<'_>) -> bool {
     members.is_some_and(|members| members < change.release.names.pods.len())
 }
 
+/// Whether the change ends with several running brokers that keep their queues.
+fn places_members(change: &ReleaseChange<'_>) -> bool {
+    change.release.profile.replicas > 1
+        && !change.awaits_chart()
+        && !change.opt_ins.replaces_release
+}
+
+/// Whether an upgrade that changed `replicas` was interrupted. Its new brokers may have joined
+/// without getting members, or members may have left brokers that the profile now keeps.
+fn resumes_scaling(change: &ReleaseChange<'_>) -> bool {
+    let state = change.state;
+    let is_resumed =
+        state.stateful_set.is_some() && state.operation().is_some_and(|kind| kind.deploys());
+    is_resumed && state.journal.unfinished_changes().any(|edit| edit.field == "replicas")
+}
+
 /// Whether a queue may have fewer members than the cluster should give it.
 fn may_lack_members(change: &ReleaseChange<'_>) -> bool {
     let Release { profile, names, .. } = change.release;
-    if profile.replicas == 1 || change.awaits_chart() || change.opt_ins.replaces_release {
+    if !places_members(change) {
         return false;
     }
 
@@ -209,7 +220,8 @@ impl ScaleInput<'_> {
         let message = format!("`{pod}` is a member of the cluster and must be running to leave it");
         let needed_replicas = BrokerPod::missing(&pod).ordinal()? + 1;
         let hint = if needed_replicas > self.live as usize {
-            mqctl!["scale", profile.name, needed_replicas].comment("starts it; then try again")
+            Text::setting(format!("replicas: {needed_replicas}"))
+                .comment("in the profile, to start it; scale down afterward")
         } else {
             mqctl!["doctor", profile.name].into()
         };

@@ -25,9 +25,9 @@ pub(super) fn run(world: &mut World) {
     world.become_ordinary_user();
     assert_eq!(ledger.audit(&Loss::default()), [""; 0]);
 
-    // mqctl updates the file, and the checks go by this copy.
-    world.profile["replicas"] = 2.into();
-    without_loss(&ledger, || confirmed(world, &["scale", NAME, "2"]));
+    world.read_profile();
+    world.set_field("/replicas", 2.into());
+    without_loss(&ledger, || confirmed(world, &["upgrade", NAME]));
     world.assert_healthy();
 
     without_loss(&ledger, || {
