@@ -215,7 +215,7 @@ impl ClusterState {
     }
 
     /// The `replicas` in the last deployed profile.
-    fn deployed_size(&self) -> Option<u32> {
+    pub(crate) fn deployed_size(&self) -> Option<u32> {
         let text = record::decode(self.secret_annotations.profile.as_ref()?)?;
         plausible(yaml::parse_lenient(&text).ok()?["replicas"].as_u64()?)
     }

@@ -30,6 +30,14 @@ fn with_set(change: impl FnOnce(&mut Value)) -> World {
     world
 }
 
+/// Makes three brokers the most recently applied profile.
+fn record_three_brokers(world: &World) {
+    let mut secret = objects::secret(objects::COOKIE, objects::PASSWORD);
+    let applied = objects::base64(&format!("{PROFILE}replicas: 3\n"));
+    secret["metadata"]["annotations"]["mqctl/profile"] = applied.into();
+    world.object("secret.prodmq-mqctl-credentials", &secret);
+}
+
 fn steps(run: &Transcript) -> Vec<String> {
     let describe = |step: &Value| {
         format!("{} {}", step["impact"].as_str().unwrap(), step["title"].as_str().unwrap())
@@ -109,6 +117,7 @@ fn refuses_to_remove_brokers_from_an_unhealthy_cluster() {
     let unscheduled = wanting_brokers(2);
     unscheduled.object("pod.prodmq-2", &objects::pod(PODS[2], &objects::unscheduled()));
     let scaled_by_hand = with_set(|set| set["spec"]["replicas"] = 2.into());
+    record_three_brokers(&scaled_by_hand);
     let deletes = with_set(|set| {
         set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
     });
@@ -385,10 +394,7 @@ fn next_run_completes_a_killed_scale_down() {
 #[test]
 fn abandon_ends_a_killed_scale_down_and_says_how_to_go_back() {
     let world = before_scaling_down();
-    let mut secret = objects::secret(objects::COOKIE, objects::PASSWORD);
-    let applied = objects::base64(&format!("{PROFILE}replicas: 3\n"));
-    secret["metadata"]["annotations"]["mqctl/profile"] = applied.into();
-    world.object("secret.prodmq-mqctl-credentials", &secret);
+    record_three_brokers(&world);
     world.run_killed("kill/before", "*members:leave*", &DOWN);
 
     let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);

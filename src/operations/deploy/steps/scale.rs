@@ -46,7 +46,11 @@ pub(crate) struct ScaleInput<'a> {
 /// queues to read.
 pub(crate) fn live_replicas(request: &ChangeRequest<'_>) -> Option<u32> {
     let live = request.state.stateful_set.as_ref()?.replicas;
-    (request.changes_replicas() && live > 0 && !request.opt_ins.without_chart).then_some(live)
+
+    // If `kubectl scale` got there first, the removed brokers are still members.
+    let lowers_replicas = request.state.deployed_size() > Some(request.release.profile.replicas);
+    let is_scaling = request.changes_replicas() || lowers_replicas;
+    (is_scaling && live > 0 && !request.opt_ins.without_chart).then_some(live)
 }
 
 /// Refuses a change that the cluster isn't ready for.
