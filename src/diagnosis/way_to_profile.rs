@@ -110,12 +110,18 @@ pub(crate) fn side_by_side(argument: &str) -> Fix {
 
 /// The steps that remain once the profile for an adoption is written.
 pub(crate) fn adoption(profile: &str, state: &ClusterState) -> Fix {
-    let letting_go: Fix = state.sync_marks().iter().map(let_go).collect();
-    letting_go.then(Fix::operation(mqctl!["install", profile, "--adopt-objects"]))
+    let syncs = state.sync_marks();
+    let statement = (!syncs.is_empty()).then_some("--gitops-paused");
+    let install = mqctl!["install", profile, "--adopt-objects"].args(statement);
+
+    syncs.iter().map(let_go).collect::<Fix>().then(Fix::operation(install))
 }
 
 /// Makes Argo CD or Flux give up the release for good, and leaves its objects in place.
 pub(crate) fn let_go(sync: &SyncObject) -> Fix {
-    let caution = format!("if {sync} is itself in Git, {}", sync.how_to_remove_from_git());
+    let caution = format!(
+        "if {sync} deploys anything else, move that to another one; if it's itself in Git, {}",
+        sync.how_to_remove_from_git()
+    );
     Fix::manual(caution).then(Fix::in_place(sync.orphan()))
 }

@@ -23,7 +23,7 @@ const PASSWORD: [&str; 3] = ["RABBITMQ_DEFAULT_PASS", "RABBITMQ_PASSWORD", "defa
 const COOKIE: [&str; 3] = ["RABBITMQ_ERLANG_COOKIE", "RABBITMQ_ERL_COOKIE", "ERLANG_COOKIE"];
 
 /// The default user and password when none is configured.
-const GUEST: &str = "guest";
+pub(crate) const GUEST: &str = "guest";
 
 /// The credentials a broker gets on first boot. The password on its volume may have changed since.
 pub(crate) struct Login {

@@ -9,10 +9,14 @@ use super::request::ChangeRequest;
 use super::steps::adopt_objects;
 use crate::context::Context;
 use crate::engine::{Plan, Step, Verb, kept_secrets};
+use crate::error::Failure;
 use crate::helm;
+use crate::helm::manifest_diff::ManifestDiff;
 use crate::helm::manifest_diff::{ChangeKind, object_name};
+use crate::live::data_location::ExistingData;
 use crate::live::ownership;
 use crate::live::refusals::deployed_from_git;
+use crate::live::rendered::RenderedRelease;
 use crate::live::state::{ClusterState, Existence};
 use crate::operations::{pending_release, rollback};
 
@@ -45,7 +49,9 @@ pub(super) fn adoption(
         None => Ok(None),
         Some(_) if request.opt_ins.adopt && adopt_objects::can_adopt(&conflicts) => {
             Ok(Some(if has_brokers {
-                adopt_objects::plan_for_brokers(context, request, &conflicts)?
+                require_same_data(request, &conflicts.current, &objects)?;
+                let upgrade = ManifestDiff::between_objects(conflicts.current.clone(), objects);
+                adopt_objects::plan_for_brokers(context, request, &conflicts, upgrade)?
             } else {
                 adopt_objects::plan(release, state, command_name, &conflicts)
             }))
@@ -55,6 +61,27 @@ pub(super) fn adoption(
             Err(deployed_from_git(state, &release.profile.name).unwrap_or(refusal).into())
         }
     }
+}
+
+/// The upgrade would refuse this too, but by then the objects would belong to Helm, and `init` could
+/// no longer start over.
+fn require_same_data(
+    request: &ChangeRequest<'_>,
+    current: &[Value],
+    next: &[Value],
+) -> Result<(), Failure> {
+    let ChangeRequest { release, state, .. } = *request;
+    let [current, next] = [current, next].map(|objects| RenderedRelease::new(objects.to_vec()));
+    let Some(separation) = ExistingData::of(release, state).separation(release, &current, &next)
+    else {
+        return Ok(());
+    };
+
+    let mut failure = separation.refusal(release);
+    failure.hints.clear();
+    Err(failure
+        .hint("run `mqctl init` again with --replace, and with all the values that they have")
+        .hint(&adopt_objects::side_by_side(&release.profile)))
 }
 
 /// The objects that the change creates, and that might already exist.

@@ -33,8 +33,8 @@ fn adoption(world: &World, tool: Tool) {
     let steps = printed(&refusal, "kubectl ");
     run_as_admin(world, steps.split(" && mqctl").next().expect("a command"));
 
-    world.mqctl(&adopt).expect(64);
-    paste(world, "mqctl install mq --adopt-objects --confirm mq").expect(0);
+    world.mqctl(&adopt).expect(78);
+    paste(world, "mqctl install mq --adopt-objects --gitops-paused --yes").expect(0);
     release.assert_intact();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }

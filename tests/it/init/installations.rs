@@ -51,9 +51,11 @@ fn the_table_in_the_docs_is_true() {
                     "no" => run.code == Some(65),
                     "takes it over" => run.code == Some(0) && run.stdout.contains("Take over"),
                     "adopts it" => {
-                        run.output().contains("Adopt") || run.stderr.contains("--adopt-objects")
+                        run.stdout.contains("Take over: operator")
+                            || run.output().contains("Adopt")
+                            || run.stderr.contains("--adopt-objects")
                     }
-                    "leads to `migrate`" => run.stderr.contains("mqctl migrate prodmq"),
+                    "leads to `migrate`" => run.stderr.contains(" migrate prodmq"),
                     _ => false,
                 };
                 assert!(is_true, "{kind}: `{command}` should be \"{cell}\"\n{}", run.output());
@@ -87,8 +89,8 @@ fn says_what_works_now_and_then_how_to_get_a_profile() {
           # works without a profile, as do status, recover and backup
     hint: for a profile:
           mqctl --namespace rabbitmq init prodmq --chart oci://registry-1.docker.io/bitnamicharts/rabbitmq --chart-version 16.0.16 -f FILE
-          then: if Argo CD Application `shop` is itself in Git, remove its finalizers there and sync before you remove it, then:
-          kubectl --namespace argocd patch applications.argoproj.io/shop --type merge --patch '{"metadata":{"finalizers":null}}' && kubectl --namespace argocd delete applications.argoproj.io/shop && mqctl --namespace rabbitmq install prodmq --adopt-objects
+          then: if Argo CD Application `shop` deploys anything else, move that to another one; if it's itself in Git, remove its finalizers there and sync before you remove it, then:
+          kubectl --namespace argocd patch applications.argoproj.io/shop --type merge --patch '{"metadata":{"finalizers":null}}' && kubectl --namespace argocd delete applications.argoproj.io/shop && mqctl --namespace rabbitmq install prodmq --adopt-objects --gitops-paused
           # replace FILE with its values file
     "#);
 }
@@ -99,6 +101,7 @@ fn migrate_only_promises_a_switch_in_place_if_there_is_a_way_to_it() {
         [(helm_release(), true), (rendered_chart(), true), (subchart(), false)]
     {
         prepare_migration(&world);
+        world.respond("helm upgrade --install prodmq-next *", 0, r#"{"manifest": ""}"#, "");
         let run =
             world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]).assert_exit(0);
         assert_eq!(run.stdout.contains(" init prodmq"), is_promised, "{run}");
@@ -118,16 +121,48 @@ fn adopting_running_brokers_leaves_the_restart_to_an_upgrade() {
 
       ~  Adopt 2 objects  as they are, into a new Helm release
            Secret/prodmq, StatefulSet/prodmq
-
-      Afterward   A second plan will show what changes, and restart the brokers one at a time
-
-    Existing risks: GRACE (use -v for details)
+           A second plan will apply the profile, and restart one broker at a time
     ");
 
     let run = world.run(&ADOPT).assert_exit(0);
     assert_eq!(run.changing_verbs()[..2], ["create", "patch"], "{run}");
     assert!(run.stderr.contains("Roll out the change"), "{run}");
     assert!(run.plan_changes().iter().any(|call| call.line().contains("partition")), "{run}");
+}
+
+#[test]
+fn refuses_a_chart_or_user_that_the_brokers_do_not_have() {
+    let other_chart = rendered_chart();
+    edit_object(&other_chart, "statefulset.prodmq", |set| {
+        set["metadata"]["labels"]["helm.sh/chart"] = "rabbitmq-0.21.18".into();
+    });
+    let run = other_chart.run(&WITH_VALUES).assert_exit(78);
+    assert!(run.stderr.contains("was rendered from chart `rabbitmq-0.21.18`"), "{run}");
+
+    let other_user = rendered_chart();
+    edit_object(&other_user, "statefulset.prodmq", |set| {
+        let variables = &mut set["spec"]["template"]["spec"]["containers"][0]["env"];
+        variables
+            .as_array_mut()
+            .unwrap()
+            .push(json!({"name": "RABBITMQ_USERNAME", "value": "shop"}));
+    });
+    let run = other_user.run(&WITH_VALUES).assert_exit(78);
+    assert!(run.stderr.contains("runs with user `shop`, but the values say `user`"), "{run}");
+}
+
+#[test]
+fn checks_the_data_before_it_hands_anything_to_helm() {
+    let world = rendered_chart();
+    world.run(&WITH_VALUES).assert_exit(0);
+    edit_object(&world, "statefulset.prodmq", |set| {
+        let broker = &mut set["spec"]["template"]["spec"]["containers"][0];
+        broker["volumeMounts"][0]["subPath"] = "rmq".into();
+    });
+
+    let run = world.run(&ADOPT).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("would start empty"), "{run}");
 }
 
 #[test]
@@ -140,8 +175,8 @@ fn argo_cd_has_to_let_go_for_good() {
     paused.assert_unchanged();
     assert_snapshot!(paused.stderr, @r#"
     error: Argo CD Application `shop` has to let go of the brokers for good, even if it's paused; nothing was changed
-    hint: if Argo CD Application `shop` is itself in Git, remove its finalizers there and sync before you remove it, then:
-          kubectl --namespace argocd patch applications.argoproj.io/shop --type merge --patch '{"metadata":{"finalizers":null}}' && kubectl --namespace argocd delete applications.argoproj.io/shop && mqctl install prodmq --adopt-objects
+    hint: if Argo CD Application `shop` deploys anything else, move that to another one; if it's itself in Git, remove its finalizers there and sync before you remove it, then:
+          kubectl --namespace argocd patch applications.argoproj.io/shop --type merge --patch '{"metadata":{"finalizers":null}}' && kubectl --namespace argocd delete applications.argoproj.io/shop && mqctl install prodmq --adopt-objects --gitops-paused
     hint: mqctl install prodmq --without-chart
           # or leave the chart to it
     see: mqctl explain GITOPS
@@ -149,8 +184,8 @@ fn argo_cd_has_to_let_go_for_good() {
 
     // mqctl can't tell an Application that's gone from one that it can't see.
     world.remove(&format!("cluster/{APPLICATION}"));
-    world.run(&ADOPT).assert_exit(64).assert_unchanged();
-    world.run(&[&ADOPT[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
+    world.run(&ADOPT).assert_exit(78).assert_unchanged();
+    world.run(&[&ADOPT[..], &["--gitops-paused"]].concat()).assert_exit(0);
 }
 
 #[test]

@@ -15,8 +15,11 @@ use crate::commands::init::existing_release::Existing;
 use crate::commands::init::{InitArgs, original_command, wrapped_values};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
 use crate::helm::value_flags::GivenValues;
 use crate::kube::objects;
+use crate::live::discovery::login::GUEST;
+use crate::profile::Profile;
 use crate::profile::draft::{InitAnswers, InitField};
 use crate::system::{conf, yaml};
 use crate::ui::output;
@@ -66,6 +69,9 @@ pub(crate) fn run(
     let (chart, answers) = NewChart::choose(typed, version, answers, path, context)?;
 
     let bare = chart.bare_release(&answers, path, context)?;
+    if cluster.is_none() {
+        require_labeled_chart(existing, &bare.profile)?;
+    }
     let given = match cluster {
         Some(cluster) => {
             warn_about_other_fields(&cluster.spec);
@@ -77,8 +83,33 @@ pub(crate) fn run(
     installation.live = live.manifest().map(|set| objects::read(&set)).transpose()?;
 
     let target = live.target().clone();
-    let snapshot = ReleaseSnapshot { installation, target, is_deployed: false, failed: None };
+    let running_user = Some(discovered.username.clone()).filter(|user| user != GUEST);
+    let snapshot =
+        ReleaseSnapshot { installation, target, is_deployed: false, failed: None, running_user };
     import(args, context, &snapshot, answers, path, &chart.location)
+}
+
+/// Helm's first revision will name the profile's chart, and that can't be corrected later.
+fn require_labeled_chart(existing: &Existing, profile: &Profile) -> Result<(), Failure> {
+    let Existing { live, discovered, way } = existing;
+    let labeled = discovered.chart.as_deref().unwrap_or_default();
+
+    // A label can't contain `+`.
+    let (name, version) = profile.chart_name_and_version();
+    let given = format!("{name}-{version}");
+    if profile.uses_embedded_chart() && profile.uses_chart(labeled)
+        || given.replace('+', "_") == labeled
+    {
+        return Ok(());
+    }
+
+    let message = format!(
+        "`{}` was rendered from chart `{}`, but --chart is `{given}`",
+        profile.release,
+        labeled.escape_debug()
+    );
+    let steps = way.steps(discovered, &live.release().profile.name, live);
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(&steps))
 }
 
 /// The image, size and storage come from the StatefulSet instead.

@@ -34,6 +34,15 @@ pub(super) fn require_match(
     }
 
     let profile = &imported.drafts[0].profile;
+    let user = &profile.credentials.username;
+    if let Some(running) = snapshot.running_user.as_ref().filter(|running| *running != user) {
+        let running = running.escape_debug();
+        let message =
+            format!("`{release}` runs with user `{running}`, but the values say `{user}`");
+        let hint = "pass all the values that the chart was rendered with";
+        return Err(refusal(message).hint(hint).code(ErrorCode::Username));
+    }
+
     require_same_chart(snapshot, profile)?;
     require_same_names(snapshot, profile)
 }

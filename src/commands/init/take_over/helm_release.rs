@@ -23,6 +23,8 @@ pub(crate) struct ReleaseSnapshot {
     pub(crate) is_deployed: bool,
     /// The numbers of the deployed revision and a later one that failed.
     pub(crate) failed: Option<(u64, u64)>,
+    /// For an adoption, the user that the pods name. The values have to agree.
+    pub(crate) running_user: Option<String>,
 }
 
 impl ReleaseSnapshot {
@@ -109,7 +111,13 @@ fn fetch_revision(
         live: Some(live),
     };
     let failed = failed.map(|failed| (number, failed));
-    Ok(ReleaseSnapshot { installation, target: target.clone(), is_deployed: true, failed })
+    Ok(ReleaseSnapshot {
+        installation,
+        target: target.clone(),
+        is_deployed: true,
+        failed,
+        running_user: None,
+    })
 }
 
 fn run_all(tools: &Tools, calls: &[CommandSpec]) -> Result<Vec<CommandOutput>> {

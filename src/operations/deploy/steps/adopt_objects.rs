@@ -4,11 +4,13 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use crate::context::Context;
+use crate::diagnosis::finding::Fix;
 use crate::diagnosis::way_to_profile;
 use crate::engine::operator::DisownClaims;
 use crate::engine::{Plan, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::helm::manifest_diff::ManifestDiff;
 use crate::helm::privileges;
 use crate::helm::record;
 use crate::kube::gitops::{self, GitSync, SyncState};
@@ -18,6 +20,7 @@ use crate::kube::target::Target;
 use crate::live::ownership::{self, ConflictingObject, Conflicts, Owner};
 use crate::live::refusals;
 use crate::live::state::{ClusterState, helm_records};
+use crate::operations::deploy::object_changes;
 use crate::operations::deploy::request::ChangeRequest;
 use crate::profile::{Profile, Release};
 use crate::text::mqctl;
@@ -52,13 +55,18 @@ pub(crate) fn refusal(
             failure.hint(adopt.comment("adopts it and overwrites it with the chart's version"));
     }
     if !conflicts.current.is_empty() {
-        let name = format!("{}/{}", profile.namespace, profile.names().stateful_set);
-        let name = if profile.uses_operator() { name.trim_end_matches("-server") } else { &name };
-        return Some(failure.hint(&way_to_profile::side_by_side(name)));
+        return Some(failure.hint(&side_by_side(profile)));
     }
 
     let rename = "set a different `release` in the profile, or `fullnameOverride` under `values`";
     Some(failure.hint(rename))
+}
+
+/// The way forward for brokers that can't be adopted.
+pub(crate) fn side_by_side(profile: &Profile) -> Fix {
+    let name = format!("{}/{}", profile.namespace, profile.names().stateful_set);
+    let name = if profile.uses_operator() { name.trim_end_matches("-server") } else { &name };
+    way_to_profile::side_by_side(name)
 }
 
 /// Whether no other release uses the objects, and the API server accepts the chart's version of
@@ -96,11 +104,12 @@ pub(crate) fn plan(
 /// into an ordinary upgrade, which is previewed, paced and compared like any other.
 ///
 /// # Errors
-/// Argo CD or Flux still deploys the brokers, or mqctl can't write Helm's records.
+/// Argo CD or Flux may still deploy the brokers, or mqctl can't write Helm's records.
 pub(crate) fn plan_for_brokers(
     context: &Context,
     request: &ChangeRequest<'_>,
     conflicts: &Conflicts,
+    upgrade: ManifestDiff,
 ) -> Result<Plan, Failure> {
     let ChangeRequest { release, state, now, .. } = *request;
     let Release { profile, target, .. } = release;
@@ -124,8 +133,11 @@ pub(crate) fn plan_for_brokers(
         }
 
         // It may be gone, but it may also be hidden or in another cluster.
-        step.effects.push(format!("Make sure that {object} is gone; mqctl can't see it").into());
-        step.needs_release_name = Some("another tool may still deploy these objects");
+        if !context.globals.gitops_paused {
+            let message = format!("mqctl can't tell whether {object} has let go of the brokers");
+            return Err(refusals::refusal(ErrorCode::GitOps, &message)
+                .hint(&way_to_profile::adoption(&profile.name, state)));
+        }
     }
 
     // Helm could delete the RabbitmqCluster from now on. The record comes next, because with only
@@ -140,13 +152,24 @@ pub(crate) fn plan_for_brokers(
         step = step.run(kubectl::hand_to_helm(target, object, &helm_metadata(object, target)));
     }
 
-    let mut plan = Plan {
+    step.notes
+        .push("A second plan will apply the profile, and restart one broker at a time".into());
+    step.notes.extend(changed_fields(upgrade));
+    Ok(Plan {
         summary: "Adopt the running brokers, then upgrade them".to_owned(),
         ..Plan::new(request.operation.command_name(), release, state, vec![step])
-    };
-    let afterward = "A second plan will show what changes, and restart the brokers one at a time";
-    plan.notes.explanations.push(("Afterward", afterward.to_owned()));
-    Ok(plan)
+    })
+}
+
+/// The values are left out, because nothing says yet which of the live ones are secret.
+fn changed_fields(upgrade: ManifestDiff) -> Vec<Text> {
+    let lines = upgrade.objects.into_iter().flat_map(|mut object| {
+        for field in &mut object.fields {
+            (field.from, field.to) = (None, None);
+        }
+        object_changes::object_lines(&object)
+    });
+    lines.collect()
 }
 
 /// The patch that adds Helm's marks to an object, and removes those of other tools.
