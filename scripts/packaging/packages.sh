@@ -66,7 +66,7 @@ spec:
   homepage: ${URL%/}
   shortDescription: $SUMMARY
   description: $DESCRIPTION
-  caveats: This plugin needs helm (3.8 to 4.x) on PATH.
+  caveats: This plugin needs helm (3.13 or later, except 4.0.0) on PATH.
   platforms:
 YAML
   for platform; do

@@ -64,14 +64,6 @@ impl ExternalChart {
         values.map(|(path, field)| (path.to_vec(), field)).collect()
     }
 
-    /// The chart's key for a profile field, such as `replicaCount` for `replicas`.
-    pub(crate) fn key(&self, field: &str) -> Option<String> {
-        self.profile_values()
-            .into_iter()
-            .find(|(_, value)| !value.is_derived() && value.field() == field)
-            .map(|(path, _)| path.join("."))
-    }
-
     /// The paths that aren't allowed in the profile's `values:`, and why.
     pub(crate) fn reserved_values(&self) -> Vec<(Vec<&str>, String)> {
         let refused = self.family.table().refused(self.parsed_version());

@@ -232,7 +232,8 @@ fn helm_error(tools: &Tools, request: &ChartRequest, reply: &CommandOutput) -> L
     };
 
     let version = request.version.as_deref().unwrap_or_default();
-    let text = format!("could not fetch chart `{name}` {version}: helm: {message}");
+    let chart = format!("`{name}` {version}");
+    let text = format!("could not fetch chart {}: helm: {message}", chart.trim_end());
     let mut failure = Failure::before_changes(ErrorKind::Unreachable, text);
 
     // After a network or login error, a second request would only fail the same way.

@@ -21,7 +21,7 @@ pub struct PlanNotes {
     pub drift: Vec<Difference>,
     /// Lint warnings for the release as it will be after the plan.
     pub forecast: Vec<Finding>,
-    /// The warnings in `forecast` that already apply to the release. They share one line.
+    /// The warnings in `forecast` that already apply to the release. Only `-v` shows them.
     pub standing_risks: Vec<ErrorCode>,
     /// How a new RabbitMQ version will affect the applications.
     pub compatibility: Option<Compatibility>,

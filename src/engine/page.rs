@@ -20,11 +20,9 @@ use crate::helm::privileges::Privilege;
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
 use crate::live::journal::RecordedChange;
-use crate::text::plurals::count;
 use crate::text::{Style, Text, text};
 use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
-use crate::ui::prompt::Interactivity;
 
 /// A longer step title doesn't push the details of the other steps to the right.
 const MAX_TITLE_WIDTH: usize = 44;
@@ -32,12 +30,10 @@ const MAX_TITLE_WIDTH: usize = 44;
 /// How much of a plan to show. Every level includes everything that consent has to cover.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Detail {
-    /// Leaves room on the screen for the progress of a restart that is already confirmed.
-    Compact,
     Normal,
     /// `--diff` adds the changed fields of each object.
     Manifests,
-    /// `-v` also adds internal steps, and spells out the risks that the release already has.
+    /// `-v` also adds internal steps, and the risks that the release already has.
     Steps,
 }
 
@@ -92,22 +88,14 @@ struct PlanExplanation {
 }
 
 impl Context {
-    /// The page for a plan. If `is_for_review`, someone is going to read it before deciding, so
-    /// it's worth asking a broker how many clients and messages are affected.
-    pub(crate) fn plan_page(&self, plan: &Plan, is_for_review: bool) -> Page {
-        let is_compact = self.interactivity == Interactivity::Interactive
-            && self.globals.yes
-            && !self.globals.dry_run
-            && !plan.impact().is_destructive()
-            && plan.stops_running_broker();
+    /// The page for a plan. It asks a broker how many clients and messages are affected.
+    pub(crate) fn plan_page(&self, plan: &Plan) -> Page {
         let detail = match (self.globals.verbose, self.globals.diff) {
-            (0, false) if is_compact => Detail::Compact,
             (0, false) => Detail::Normal,
             (0, true) => Detail::Manifests,
             _ => Detail::Steps,
         };
-        let usage = if is_for_review { Usage::fetch(self, plan) } else { Usage::default() };
-        plan.page(detail, &usage)
+        plan.page(detail, &Usage::fetch(self, plan))
     }
 }
 
@@ -139,14 +127,10 @@ impl Plan {
         sections.push(table(self.explanations(usage).map(|it| [it.about.into(), it.text.into()])));
         sections.extend(self.notes.compatibility.as_ref().map(Compatibility::page));
         sections.push(self.warnings_page(detail));
-        if detail > Detail::Compact {
-            sections.extend(self.footer(detail).map(Page::from));
-        }
+        sections.push(self.losses_page());
 
         for section in sections.into_iter().filter(|section| !section.is_empty()) {
-            if detail > Detail::Compact {
-                page.blank();
-            }
+            page.blank();
             page.append(section);
         }
         page
@@ -161,11 +145,8 @@ impl Plan {
     /// A planner can mark a step as internal, but can't hide anything that needs consent that way.
     fn listed_steps(&self, detail: Detail) -> Vec<&Step> {
         let is_listed = |step: &&Step| {
-            let is_hidden =
-                step.is_internal || (detail == Detail::Compact && step.impact == Impact::ReadOnly);
-            !is_hidden
-                || step.impact.is_destructive()
-                || step.needs_release_name.is_some()
+            !step.is_internal
+                || needs_name(step)
                 || !step.notes.is_empty()
                 || step.consent_lines().next().is_some()
                 || self.stops_broker_in(step)
@@ -196,28 +177,12 @@ impl Plan {
             let title = if remark.is_empty() { title } else { title.padded(title_width) };
             page.step(sign_of(step), title, remark);
 
-            let notes = if detail <= Detail::Normal { &step.notes } else { step.all_notes() };
-            let lines = notes.iter().cloned().chain(step.consent_lines());
+            let notes = if detail == Detail::Normal { &step.notes } else { step.all_notes() };
+            let lines =
+                notes.iter().cloned().chain(step.consent_lines().filter(|_| !needs_name(step)));
             page.lines(lines.map(|line| text!["       ", line]));
         }
         page
-    }
-
-    fn footer(&self, detail: Detail) -> Option<String> {
-        let hides_steps = self.listed_steps(detail).len() < self.steps.len();
-        let hides_fields = detail == Detail::Normal
-            && self.steps.iter().any(|step| step.all_notes() != step.notes);
-
-        let steps = match self.steps.len() {
-            2 => "-v to see both steps".to_owned(),
-            total => format!("-v to see all {}", count(total, "step")),
-        };
-        match (hides_fields, hides_steps) {
-            (true, true) => Some(format!("Use --diff to see the manifests, or {steps}.")),
-            (true, false) => Some("Use --diff to see the manifests.".to_owned()),
-            (false, true) => Some(format!("Use {steps}.")),
-            (false, false) => None,
-        }
     }
 
     /// The release's risks after the plan. Unless Helm replaces it, they're the ones it has now.
@@ -231,28 +196,36 @@ impl Plan {
         &self.live_risks
     }
 
-    /// Ends with what matters most, because that is what the user reads right before the prompt.
+    /// Whether the plan adds this risk or runs into it. The others are left to `doctor`.
+    fn is_concerned_with(&self, risk: &Finding) -> bool {
+        let is_new =
+            !self.notes.forecast.is_empty() && !self.notes.standing_risks.contains(&risk.code);
+
+        // A withdrawn image can strand the very next pod, however old the risk is.
+        let needs_pods = self.stops_running_broker()
+            || self.running_pods.is_empty()
+            || !self.has_only_ready_pods();
+        is_new || (risk.code == ErrorCode::Img && needs_pods)
+    }
+
     fn warnings_page(&self, detail: Detail) -> Page {
+        let mut risks = self.risks().to_vec();
+        risks.retain(|risk| detail == Detail::Steps || self.is_concerned_with(risk));
+
         let mut page = drift::page(&self.notes.drift);
-
-        let (standing, explained): (Vec<_>, Vec<_>) =
-            self.risks().iter().cloned().partition(|risk| {
-                let is_standing = self.notes.forecast.is_empty()
-                    || self.notes.standing_risks.contains(&risk.code);
-
-                // A withdrawn image can strand the very next pod, however old the risk is.
-                detail < Detail::Steps && is_standing && risk.code != ErrorCode::Img
-            });
-        // During an outage, these would only distract from the recovery.
-        if !standing.is_empty() && !self.starts_from_outage {
-            let codes = Text::join(standing.iter().map(|risk| risk.code.as_str()), ", ");
-            page.line(text!["Existing risks: ", codes, " (use -v for details)"]);
-        }
-        page.append(lint::page(&explained));
-
+        page.append(lint::page(&risks));
         for warning in self.all_warnings() {
             page.warning(warning);
         }
+        page
+    }
+
+    /// What needs the release name. It comes last, because that's what people read before they
+    /// answer.
+    fn losses_page(&self) -> Page {
+        let mut page = Page::new();
+        let steps = self.steps.iter().filter(|step| needs_name(step));
+        page.lines(steps.flat_map(Step::consent_lines));
         if let Some(lost) = &self.notes.lost_messages {
             page.append(lost.page());
         }
@@ -302,6 +275,10 @@ impl Plan {
             compatibility: notes.compatibility.as_ref(),
         }
     }
+}
+
+fn needs_name(step: &Step) -> bool {
+    step.impact.is_destructive() || step.needs_release_name.is_some()
 }
 
 fn sign_of(step: &Step) -> Text {

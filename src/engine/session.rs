@@ -343,7 +343,7 @@ impl Context {
             return;
         }
 
-        output::print_result(self.plan_page(plan, true));
+        output::print_result(self.plan_page(plan));
         if self.globals.verbose > 0 && !plan.steps.is_empty() {
             output::print_verbatim(&plan.commands_in_text());
         }
@@ -358,7 +358,7 @@ impl Context {
 
     /// Prints the plan to stderr before it runs.
     fn announce(&self, plan: &Plan) {
-        let mut page = self.plan_page(plan, self.interactivity == Interactivity::Interactive);
+        let mut page = self.plan_page(plan);
         page.blank();
         output::print_status(page);
     }

@@ -296,22 +296,6 @@ pub(crate) fn format_age(seconds: u64) -> String {
     }
 }
 
-/// Formats a value on one line, truncated to 32 characters. The full value is in the JSON output.
-pub(crate) fn truncate(value: &Value) -> String {
-    const WIDEST: usize = 32;
-
-    let text = match value {
-        Value::Null => "-".to_owned(),
-        Value::String(text) if !text.contains(['\n', '\r']) => text.clone(),
-        other => other.to_string(),
-    };
-
-    if text.chars().count() <= WIDEST {
-        return text;
-    }
-    text.chars().take(WIDEST - 1).chain(['…']).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -31,9 +31,4 @@ impl ProfileField {
             Self::Secret | Self::SecretKey(_) => "credentials",
         }
     }
-
-    /// Whether the value is computed, instead of copied straight from a field.
-    pub(crate) const fn is_derived(self) -> bool {
-        matches!(self, Self::Registry | Self::AllowAnyImage | Self::Secret | Self::SecretKey(_))
-    }
 }

@@ -225,7 +225,7 @@ impl ListedRelease {
         };
         let managed = match self.managed_by {
             ManagedBy::Profile => "yes",
-            ManagedBy::Helm => "after import",
+            ManagedBy::Helm => "no",
             ManagedBy::Operator => "no: not adopted",
             ManagedBy::Other => "no: not Helm",
             ManagedBy::NoProfile => "no: no profile",

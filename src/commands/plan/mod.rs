@@ -17,7 +17,7 @@ pub(crate) mod without_profile;
 
 /// Preview an installation or upgrade without changing anything
 ///
-/// Shows what changed in the profile, how clients and messages will be affected, and any known
+/// Shows what changed in the profile, how clients and messages will be affected, and any new
 /// risks. Use --diff to see the manifests, or -v to see the steps. Takes the same flags as
 /// `upgrade`, and exits with 78 if the change would be refused or needs another flag. Also checks
 /// the tools, permissions, storage and admission rules, but not free capacity or image pulls.
@@ -82,7 +82,7 @@ pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
     if context.json() {
         output::print_json(plan.document());
     } else {
-        output::print_result(context.plan_page(&plan, true));
+        output::print_result(context.plan_page(&plan));
         if !plan.steps.is_empty() {
             output::print_next_command(command_to_run(&plan, &args.upgrade, context));
         }

@@ -227,12 +227,10 @@ impl Comparison {
             return Some(format!("Checked {volumes}; there were no durable queues to compare"));
         }
 
-        let reason = if self.were_brokers_down && !self.follows_shutdown {
-            " because the brokers were down"
-        } else {
-            ""
-        };
-        Some(format!("Checked {volumes}; didn't compare messages{reason}"))
+        // If the brokers were up, either no message was at risk, or a warning says what failed.
+        self.were_brokers_down.then(|| {
+            format!("Checked {volumes}; didn't compare messages because the brokers were down")
+        })
     }
 
     /// Says what could not be compared.

@@ -491,6 +491,9 @@ impl ContainerStatus {
             }
             _ if self.ready => PodState::Ready,
             ContainerState { running: Some(_), .. } => PodState::Booting(BootPhase::Starting),
+            ContainerState { terminated: Some(ended), .. } if ended.exit_code == 0 => {
+                PodState::Creating("restarting".to_owned())
+            }
             ContainerState { terminated: Some(_), .. } => {
                 PodState::Crashed(self.crash().unwrap_or_default())
             }

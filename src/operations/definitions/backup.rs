@@ -114,6 +114,7 @@ pub(crate) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {
 /// whatever makes the export fail, so a failure is only a warning, unless the plan loses data.
 pub(crate) fn precautionary_step(target: &Target, pod: &str, file: PathBuf) -> Step {
     step_for(SaveDefinitions { is_precaution: true, ..SaveDefinitions::new(target, pod, file) })
+        .internal()
 }
 
 fn step_for(task: SaveDefinitions) -> Step {

@@ -47,7 +47,11 @@ pub(super) fn notes(change: &ReleaseChange<'_>, runs_helm: bool) -> PlanNotes {
 
 /// The risks that the deployed revision has in exactly the same form as the next one.
 fn standing_risks(change: &ReleaseChange<'_>) -> Vec<ErrorCode> {
-    let Some(preview) = change.preview() else { return Vec::new() };
+    let Some(preview) = change.preview() else {
+        // A reinstall brings back the release as it was.
+        let standing = change.forecast.iter().filter(|_| is_reapplied(change));
+        return standing.map(|risk| risk.code).filter(|code| *code != ErrorCode::Img).collect();
+    };
     let deployed =
         lint::of_release(change.release, &preview.deployed, change.next.uses_khepri(change.state));
 
@@ -64,6 +68,13 @@ fn standing_risks(change: &ReleaseChange<'_>) -> Vec<ErrorCode> {
         codes.retain(|code| !matches!(code, ErrorCode::Grace | ErrorCode::ConfNotRolled));
     }
     codes
+}
+
+/// Whether brokers have already run with exactly this profile.
+fn is_reapplied(change: &ReleaseChange<'_>) -> bool {
+    let secret = &change.state.secret_annotations;
+    let is_recorded = secret.profile.as_ref().is_some_and(|it| !it.is_empty());
+    is_recorded && secret.booted.is_some() && profile_changes::of(change).is_empty()
 }
 
 /// Whether a step in the plan fixes this difference.
@@ -116,8 +127,11 @@ pub(super) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
     let profile = &change.release.profile;
     let mut warnings = Vec::new();
 
-    // Skip profile warnings that the forecast already covers.
-    for warning in lint::remaining_warnings(&profile.warnings, change.forecast) {
+    // Skip the profile warnings that the forecast covers, and those that were accepted before.
+    let is_resized = change.changes_replicas() || !change.state.has_existing_data();
+    let is_new = |path: &str| if path == "replicas" { is_resized } else { !is_reapplied(change) };
+    let remaining = lint::remaining_warnings(&profile.warnings, change.forecast);
+    for warning in remaining.filter(|warning| is_new(&warning.path)) {
         warnings.push(format!("`{}`: {}", warning.path, warning.text).into());
     }
 

@@ -50,13 +50,9 @@ pub(super) fn notes(changes: &ManifestDiff) -> Vec<Text> {
     lines
 }
 
-/// Like [`notes`], but without the fields.
-pub(super) fn names(changes: &ManifestDiff) -> Vec<Text> {
-    let objects = changes.objects.iter();
-    objects
-        .filter(|object| object.fields.is_empty() || !object.fields.iter().all(is_version_label))
-        .flat_map(|object| object_lines(object).into_iter().take(1))
-        .collect()
+pub(super) fn created_or_removed(changes: &ManifestDiff) -> Vec<Text> {
+    let objects = changes.objects.iter().filter(|object| object.what != ChangeKind::Changed);
+    objects.flat_map(object_lines).collect()
 }
 
 fn is_version_label(field: &FieldChange) -> bool {

@@ -24,6 +24,7 @@ use crate::engine::{Condition, Danger, ExpectedHealth, Impact, Plan, Step, Verb,
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
+use crate::helm::manifest_diff::{ChangeKind, ManifestDiff};
 use crate::live::journal::{DeployOptions, SavedData};
 use crate::live::preview::render;
 use crate::live::state::BrokerSet;
@@ -231,8 +232,16 @@ fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
         change.operation == DeployCommand::Install || !profile_changes::ports(change).is_empty();
     let action = if state.release.is_present() { "Upgrade" } else { "Install" };
 
+    // The rows for an edit say more than a description of the whole release.
+    let is_edit = state.release.is_present() && !profile_changes::of(change).is_empty();
+    let summary = if is_edit {
+        action.to_owned()
+    } else {
+        format!("{action}: {}", about(change.final_profile()))
+    };
+
     Plan {
-        summary: format!("{action}: {}", about(change.final_profile())),
+        summary,
         changes: change.preview().map_or_else(Vec::new, |preview| preview.changes.objects.clone()),
         warnings: [warnings(change), more_warnings].concat(),
         no_change_message: format!("nothing to change ({revision}{brokers} ready)").into(),
@@ -429,8 +438,8 @@ fn run_helm(change: &ReleaseChange<'_>) -> Result<Step, Failure> {
     let existing = change.state.release.get();
     let is_upgrade = existing.is_some_and(|release| !release.status.starts_with("pending-install"));
     let verb = if is_upgrade { Verb::UPGRADE } else { Verb::INSTALL };
-    let detail = match change.preview() {
-        Some(preview) => object_changes::count(&preview.changes),
+    let detail = match shown_diff(change) {
+        Some(diff) => object_changes::count(&diff),
         None => count_objects(profile),
     };
 
@@ -496,18 +505,31 @@ fn count_objects(profile: &Profile) -> String {
     format!("1 StatefulSet, {services} Services, {others} other objects")
 }
 
-/// Lists what Helm changes. If an edit of the profile explains that, the names of the objects are
-/// enough, and their fields appear only with `--diff`.
+/// What Helm changes, without the Secrets that an earlier step keeps it from removing.
+fn shown_diff(change: &ReleaseChange<'_>) -> Option<ManifestDiff> {
+    let mut diff = change.preview()?.changes.clone();
+    diff.objects.retain(|object| {
+        object.kind != "Secret"
+            || object.what != ChangeKind::Removed
+            || !change.next.secrets_to_keep.contains(&object.name)
+    });
+    Some(diff)
+}
+
+/// Lists what Helm changes. If an edit of the profile explains that, only the objects that come or
+/// go are named, and the rest appear with `--diff`.
 fn add_helm_notes(step: &mut Step, change: &ReleaseChange<'_>) {
-    let diff = change.preview().map(|preview| &preview.changes);
+    let diff = shown_diff(change);
     let profile = &change.release.profile;
     let overrides = profile.overrides(render::starts_in_parallel(profile, change.state));
 
-    let mut detailed = diff.map_or_else(Vec::new, object_changes::notes);
+    let mut detailed = diff.as_ref().map_or_else(Vec::new, object_changes::notes);
     detailed.extend(overrides::in_lines(&overrides).into_iter().map(Text::from));
 
     let brief = match diff {
-        Some(diff) if !profile_changes::of(change).is_empty() => object_changes::names(diff),
+        Some(diff) if !profile_changes::of(change).is_empty() => {
+            object_changes::created_or_removed(&diff)
+        }
         _ => detailed.clone(),
     };
 

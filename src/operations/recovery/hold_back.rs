@@ -63,7 +63,7 @@ impl Recovery<'_> {
 
         let set = &self.names.stateful_set;
         let list = self.held_pods().join(", ");
-        let detail = format!("recreates StatefulSet {set}, starting at ordinal {start}");
+        let detail = format!("recreates StatefulSet {set}, starting at pod {set}-{start}");
         let step = Step::changes(Verb::HOLD_BACK, list, detail);
         let step = self
             .recreate_statefulset(step, &without_replicas, |_| false)

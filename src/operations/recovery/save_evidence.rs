@@ -22,13 +22,13 @@ pub(crate) fn plan(
             vec![save(release, readings, Impact::Additive, "the first readings from this outage")]
         }
         SaveEffect::Replaces => {
-            let detail = "replaces the evidence from an earlier outage";
+            let detail = "replaces the readings from an earlier outage";
             vec![save(release, readings, Impact::Modifying, detail)]
         }
     };
 
     Plan {
-        summary: "Save the evidence".to_owned(),
+        summary: "Save what the brokers' volumes show".to_owned(),
         no_change_message: "nothing to save".into(),
         // The API server checks the ConfigMap's resource version, so two mqctl processes can't
         // overwrite each other's readings.
@@ -46,5 +46,5 @@ fn save(release: &Release, readings: &SavedReadings, impact: Impact, detail: &st
             &[Kind::ConfigMap.named(name)],
             vec![StdinPart::Text(manifest)],
         ))
-        .done(format!("Saved the evidence in ConfigMap {name}"))
+        .done(format!("Saved the evidence in ConfigMap {name}: what each volume shows"))
 }

@@ -158,7 +158,7 @@ fn a_move_of_volumes_shows_the_change_of_the_profile() {
     world.object("storageclass.fast", &objects::named("StorageClass", "fast"));
     world.profile("prodmq", &format!("{PROFILE}storage: {{class: fast}}\n"));
 
-    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @r"
     test / rabbitmq / prodmq     Move 3 volumes to 8Gi on fast
 
       +  storage.class   fast
@@ -179,8 +179,6 @@ fn a_move_of_volumes_shows_the_change_of_the_profile() {
     warning: as each broker moves, its classic queues will be unavailable for about 1m 0s, and transient messages will be lost
     warning: the old volumes are kept until you delete them:
              kubectl --context test --namespace rabbitmq delete pvc --selector=mqctl/old-volume-of=prodmq
-
-    Use -v to see all 11 steps.
     ");
 }
 

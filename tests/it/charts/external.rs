@@ -123,15 +123,13 @@ fn resolves_a_deadlock_of_stable_and_restores_its_policy() {
     Recovery strategies
       1   start all brokers together   loses nothing   about 30 s   recommended
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: start all brokers together
 
       ~  Update Service prodmq-headless  publishes unready pods so that waiting brokers can find each other
       ~  Recreate StatefulSet prodmq     as Parallel, so that all pods start together
       ·  Wait for 3 brokers              up to 10m
       ~  Restore ordered startup         recreates the StatefulSet as OrderedReady; the pods keep running
-
-    Use -v to see all 8 steps.
 
        0.0s Service prodmq-headless now publishes unready pods
        0.0s Recreated StatefulSet prodmq

@@ -38,8 +38,6 @@ fn plan_names_corrected_chart_defaults() {
            peerDiscoveryK8sPlugin.enabled: true                without it, the brokers won't form a cluster
            serviceAccount.automountServiceAccountToken: true   before 4.1, brokers need the token to discover peers through the API server
            livenessProbe.initialDelaySeconds: 600              a broker may wait 300 s for its peers, but the default probe kills it after 180 s
-
-    Use -v to see all 7 steps.
     ");
     assert_snapshot!(plan("groundhog2k", "4.3.8-management", "").stdout, @"
     test / rabbitmq / prodmq     Install: groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
@@ -51,19 +49,16 @@ fn plan_names_corrected_chart_defaults() {
            k8sPeerDiscoveryPlugin.enabled: true   without it, the brokers won't form a cluster
            startupProbe.failureThreshold: 75      a broker may wait 300 s for its peers, which is all the default probe allows
            terminationGracePeriodSeconds: 120     a stopping broker waits for its queues to be replicated, and the default is only 50 s
-
-    Use -v to see all 6 steps.
     ");
-    assert_snapshot!(plan("bitnami", "4.1.3", ", resources: {limits: {memory: 1Gi}}").stdout, @"
+    assert_snapshot!(plan("bitnami", "4.1.3", ", resources: {limits: {memory: 1Gi}}").stdout, @r"
     test / rabbitmq / prodmq     Install: bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
+      +  Create Secret prodmq                    for applications to read
       +  Install the Helm release                1 StatefulSet, 2 Services, and the chart's other objects
            customLivenessProbe    the default probe logs in, so it kills the brokers after a password change
            customReadinessProbe   the default probe logs in, so all pods become unready after a password change
-
-    Use -v to see all 6 steps.
     ");
 }
 

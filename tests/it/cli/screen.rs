@@ -14,6 +14,7 @@ use crate::fixtures::releases::{
 use crate::fixtures::terminal::{PROMPT_TIMEOUT_MS, read_until_exit};
 use crate::harness::objects::{self, COOKIE};
 use crate::harness::world::{PROFILE, World};
+use crate::program::REPOSITORY;
 
 const ROWS: u16 = 150;
 const STATUS: [&str; 2] = ["status", "prodmq"];
@@ -150,6 +151,39 @@ fn the_main_screens_fit_in_80_by_24() {
         let is_too_wide = page.lines().any(|row| row.ends_with('↩') && !row.contains("/home/"));
         assert!(code == 0 && page.lines().count() < 24 && !is_too_wide, "{command}\n{page}");
     }
+}
+
+#[test]
+fn the_plan_for_the_edit_in_the_readme_fits_with_its_question() {
+    let readme = std::fs::read_to_string(format!("{REPOSITORY}/README.md")).unwrap();
+    let (_, rest) = readme.split_once("```yaml\n").unwrap();
+    let world = with_edited_profile("", rest.split_once("```").unwrap().0);
+    world.allow_unforeseen_calls();
+
+    let mut session = start(&world, 80, "", &["upgrade", "prodmq"]);
+    let screen = rows(&emulate(&(session.exp_string("[y/N]").unwrap() + "[y/N]"), 80));
+    assert!(screen.lines().count() <= 24, "{screen}");
+    assert_snapshot!(screen, @r"
+    test / rabbitmq / prodmq     Upgrade
+
+      +  plugins                   rabbitmq_mqtt
+      +  resources.limits.memory   2Gi
+      ~  tls.generate              false -> true
+
+      ~  Write Secret prodmq-mqctl-tls  a new certificate, valid for 2 years
+           + a CA in Secret prodmq-mqctl-ca, outside the release
+             reused from profiles/prodmq.ca.secrets.yaml, or saved there (not in CI)
+      ~  Upgrade the Helm release       1 object changed
+      ~  Roll out the change            prodmq-2, prodmq-1, prodmq-0: each must
+                                        serve as well as before
+
+      Restarts   3 brokers, one at a time
+      Clients    None are connected
+      Messages   No message loss is expected
+      Rollback   Automatic if a broker fails, or serves worse than before
+
+    Continue? [y/N]
+    ");
 }
 
 #[test]

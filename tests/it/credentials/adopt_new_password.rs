@@ -40,7 +40,7 @@ fn sets_a_new_password_in_running_brokers() {
     hint: or write the old password to prodmq.secrets.yaml (key `password`, mode 0600)
     see: mqctl explain CRED-UNKNOWN
     ");
-    assert_snapshot!(world.run(&[&DRY[..], &["--new-password"]].concat()).assert_exit(0).output(), @"
+    assert_snapshot!(world.run(&[&DRY[..], &["--new-password"]].concat()).assert_exit(0).output(), @r"
     $ mqctl credentials adopt prodmq --dry-run --new-password   [exit 0]
     test / rabbitmq / prodmq     Adopt the cluster's credentials
 
@@ -49,8 +49,6 @@ fn sets_a_new_password_in_running_brokers() {
       ~  Change the password for `user`         via prodmq-0; existing connections stay open
       ~  Update prodmq.secrets.yaml             replaces the old password
       ~  Write Secret prodmq-mqctl-credentials  removes the old password
-
-    Use -v to see all 6 steps.
     ");
     let run = world.run(&ANEW).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "exec", "apply", "annotate"], "{run}");
@@ -142,7 +140,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
        0.0s Stored the new password in the Secret
        0.0s Updated prodmq.secrets.yaml
     ");
-    assert_snapshot!(world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0).output(), @"
+    assert_snapshot!(world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0).output(), @r"
     $ mqctl install prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
@@ -152,8 +150,6 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
       ~  Change the password for `user`         via prodmq-0; existing connections stay open
       ~  Write Secret prodmq-mqctl-credentials  records that the brokers have the new password
       +  Add queue members                      to quorum queues and streams that have too few
-
-    Use -v to see all 8 steps.
     ");
     let run = world.run(&INSTALL).assert_exit(0);
     assert_eq!(

@@ -215,11 +215,9 @@ fn upgrade_renews_a_certificate_that_expires_or_lacks_a_name() {
 fn tls_between_brokers_needs_a_full_shutdown() {
     let world = with_tls(wanting_more_memory(), BETWEEN);
     store_certificate(&world, "mq-tls", VALID);
-    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ~  Test the change           on a trial broker
-      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Stop prodmq-2
       ~  Stop prodmq-1
       ~  Stop prodmq-0             last, so that it has the newest metadata
@@ -239,8 +237,6 @@ fn tls_between_brokers_needs_a_full_shutdown() {
       Rollback   None, because all brokers restart together
 
     warning: changing TLS between brokers restarts all of them together, so clients can't connect in the meantime
-
-    Use -v to see all 13 steps.
     ");
 
     let upgrade = ["upgrade", "prodmq", "--yes"];

@@ -161,7 +161,7 @@ fn assert_everywhere(world: &World, run: &Transcript) -> Vec<String> {
 #[test]
 fn changes_the_password_everywhere_in_order() {
     let world = World::installed();
-    assert_snapshot!(world.run(&["credentials", "rotate", "prodmq", "--dry-run"]).assert_exit(0).output(), @"
+    assert_snapshot!(world.run(&["credentials", "rotate", "prodmq", "--dry-run"]).assert_exit(0).output(), @r"
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     Rotate the password
 
@@ -170,8 +170,6 @@ fn changes_the_password_everywhere_in_order() {
       ~  Change the password for `user`         via prodmq-0; existing connections stay open
       ~  Update prodmq.secrets.yaml             replaces the old password
       ~  Write Secret prodmq-mqctl-credentials  removes the old password
-
-    Use -v to see all 6 steps.
     ");
     let run = world.run(&ROTATE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "apply", "exec", "apply"], "{run}");
@@ -188,7 +186,7 @@ fn stops_all_brokers_for_a_new_cookie() {
         ["apply", "apply", "annotate", "scale", "scale", "scale", "apply", "scale"],
         "{run}"
     );
-    assert_snapshot!(abbreviate(&run.stderr), @"
+    assert_snapshot!(abbreviate(&run.stderr), @r"
     test / rabbitmq / prodmq     Rotate the Erlang cookie (requires a full shutdown)
 
       ~  Mark the old Erlang cookie as retired  in Secret prodmq-mqctl-retired
@@ -201,10 +199,8 @@ fn stops_all_brokers_for_a_new_cookie() {
       ~  Start 3 brokers                        with the new cookie, up to 10m
 
       Downtime   All queues are unavailable while the brokers are stopped
-      Clients    Connections are closed when their broker stops
-      Messages   Transient messages are lost when their broker stops
-
-    Use -v to see all 10 steps.
+      Clients    None are connected
+      Messages   No message loss is expected
 
        0.0s Marked the old Erlang cookie as retired
        0.0s Stored the new Erlang cookie in the Secret

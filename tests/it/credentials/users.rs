@@ -91,17 +91,16 @@ fn upgrade_writes_only_users_that_differ() {
     user["permissions"] = json!([row("shop", ".*"), row("/", ".*")]);
     respond(&user);
     let plan = world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
-    assert_snapshot!(plan.stdout.split_once("\n\n").unwrap().1, @"
+    assert_snapshot!(plan.stdout.split_once("\n\n").unwrap().1, @r"
       ·  Save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       !  Configure 1 user      DESTRUCTIVE: may lock clients out
-           ~ user `orders`: password from Secret apps; the old one will stop working
-           ~ user `orders`: tags [mqctl:rabbitmq/old] -> [administrator]
-           ~ user `orders` in `shop`: configure '', write '', read '.*' -> configure '', write '', read '^((a|b))'
-           - user `orders` in `/`: configure '', write '', read '.*'
-           ! user `orders` may lose access in `shop`, and clients may be connected
-           ! user `orders` may lose access in `/`, and clients may be connected
 
-    Use -v to see all 3 steps.
+    ~ user `orders`: password from Secret apps; the old one will stop working
+    ~ user `orders`: tags [mqctl:rabbitmq/old] -> [administrator]
+    ~ user `orders` in `shop`: configure '', write '', read '.*' -> configure '', write '', read '^((a|b))'
+    - user `orders` in `/`: configure '', write '', read '.*'
+    ! user `orders` may lose access in `shop`, and clients may be connected
+    ! user `orders` may lose access in `/`, and clients may be connected
     ");
 }
 

@@ -67,7 +67,7 @@ fn changes_need_consent_but_no_lease() {
 
     let refused = ctl(&world, "--yes -- delete_vhost shop").assert_exit(64);
     refused.assert_unchanged();
-    let effects = "prodmq-0: rabbitmqctl delete_vhost shop\n       This command may lose messages";
+    let effects = "prodmq-0: rabbitmqctl delete_vhost shop\nThis command may lose messages";
     assert!(refused.stderr.contains(effects), "{}", refused.stderr);
 
     let confirmed = ctl(&world, "--confirm prodmq -- delete_vhost shop").assert_exit(0);

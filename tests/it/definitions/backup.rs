@@ -145,8 +145,6 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
            + user `shop`: tags []
 
     warning: skipping 1 user (`guest` has a well-known password)
-
-    Use -v to see all 3 steps.
     "#);
 
     world.object("definitions.json", &backup());
@@ -165,8 +163,6 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
            + user `shop`: tags []
 
     warning: skipping 1 user (`guest` has a well-known password)
-
-    Use -v to see all 3 steps.
 
        0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s Imported 1 user, 1 policy, 1 queue, 2 bindings

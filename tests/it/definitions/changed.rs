@@ -45,8 +45,6 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
            + full access for `user` to virtual host `reports`
 
     warning: `profiles/d.json:1`: `users[1].password_hash`: user `clerk` cannot log in without a password hash; after the import, run: rabbitmqctl change_password clerk
-
-    Use -v to see both steps.
     "#);
     let mut after = wished.clone();
     after["users"][1] = clerk;

@@ -45,7 +45,7 @@ fn imports_definitions_on_the_first_install_only() {
     let world = world();
     exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
     let run = world.run(&INSTALL).assert_exit(0);
-    assert_snapshot!(abbreviate(&run.output()), @"
+    assert_snapshot!(abbreviate(&run.output()), @r"
     $ mqctl install prodmq --yes   [exit 0]
     prodmq is ready.
       Inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
@@ -59,8 +59,6 @@ fn imports_definitions_on_the_first_install_only() {
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
       +  Import definitions                      prodmq.definitions.json: 1 virtual host, 1 user, 1 queue, after the first boot
            + user `shop`: tags []
-
-    Use -v to see all 6 steps.
 
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release

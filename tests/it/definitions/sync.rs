@@ -68,7 +68,7 @@ fn deletes_nothing_without_prune() {
 #[test]
 fn prune_names_each_entry_and_keeps_what_has_another_owner() {
     let world = with_surplus(&json!([0, 0]));
-    assert_snapshot!(world.run(&["plan", "prodmq", "--prune"]).assert_exit(0).stdout, @"
+    assert_snapshot!(world.run(&["plan", "prodmq", "--prune"]).assert_exit(0).stdout, @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
@@ -81,8 +81,6 @@ fn prune_names_each_entry_and_keeps_what_has_another_owner() {
     - binding `/ amq.topic queue orders #`: messages with no other route will be dropped
 
     warning: virtual host `busy` will be kept, because clients have queues in it
-
-    Use -v to see all 3 steps.
     ");
     let confirmed = [&PRUNE[..], &["--confirm", "prodmq"]].concat();
     let run = world.run(&confirmed).assert_exit(1);

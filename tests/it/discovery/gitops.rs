@@ -78,8 +78,6 @@ fn the_release_name_does_not_say_that_an_unseen_application_is_paused() {
     assert_snapshot!(&refusal[refusal.find("warning: ").unwrap()..], @r#"
     warning: Argo CD Application `shop` may undo these steps unless it's paused
 
-    Use -v to see all 5 steps.
-
     error: mqctl can't tell whether Argo CD Application `shop` is paused; nothing was changed
     hint: kubectl --namespace argocd patch applications.argoproj.io/shop --field-manager mqctl --type merge --patch '{"metadata":{"annotations":{"argocd.argoproj.io/skip-reconcile":"true","mqctl/suspended-for":"rabbitmq/prodmq"}}}'
           # ask someone with access to run this; the namespace may differ

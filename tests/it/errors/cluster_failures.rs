@@ -57,8 +57,6 @@ fn reports_a_namespace_deleted_during_the_install() {
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
-    Use -v to see all 5 steps.
-
     error: could not create Secret prodmq-mqctl-credentials: `kubectl create`: secrets "prodmq-mqctl-credentials" is forbidden: unable to create new content in namespace rabbitmq because it is being terminated
     hint: run the same command again once the namespace is gone
     see: mqctl explain NAMESPACE
@@ -89,8 +87,6 @@ fn reports_a_quota_that_rejects_chart_objects() {
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
-    Use -v to see all 5 steps.
-
        0.0s Created Secret prodmq-mqctl-credentials
     error: could not install the Helm release: `helm upgrade`: INSTALLATION FAILED: services "prodmq" is forbidden: exceeded quota: small, requested: services=1, used: services=0, limited: services=0
     hint: change the profile or ask an administrator for a larger quota or an exception, then run the same command again
@@ -111,8 +107,6 @@ fn reports_all_violations_of_a_policy() {
 
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 5 steps.
 
        0.0s Created Secret prodmq-mqctl-credentials
     error: could not install the Helm release: `helm upgrade`: admission webhook "validate.kyverno.svc-fail" denied the request:
@@ -163,8 +157,6 @@ fn reports_a_quota_that_rejects_pods() {
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
-    Use -v to see all 5 steps.
-
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release
        0.0s prodmq-0 create Pod prodmq-0 in StatefulSet prodmq failed error: pods "prodmq-0" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0
@@ -201,13 +193,11 @@ fn a_wait_outlasts_the_retries_of_a_read() {
 fn stops_at_the_timeout_if_the_api_server_stays_down() {
     let world = World::with_secrets();
     world.respond(LOOK, 1, "", AWAY);
-    assert_snapshot!(world.run(&["install", "prodmq", "--yes", "--timeout", "2s"]).assert_exit(69).stderr, @"
+    assert_snapshot!(world.run(&["install", "prodmq", "--yes", "--timeout", "2s"]).assert_exit(69).stderr, @r"
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 5 steps.
 
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release

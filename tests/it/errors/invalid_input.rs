@@ -277,7 +277,7 @@ fn rejects_volumes_of_another_storage_class() {
 fn plan_mentions_reused_volumes() {
     // The same size in different units.
     let world = after_a_delete("8192Mi", "standard");
-    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).output(), @"
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).output(), @r"
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8192Mi standard
 
@@ -285,8 +285,6 @@ fn plan_mentions_reused_volumes() {
            Will reuse existing volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
            Will check that their queues and messages are back
       +  Add queue members         to quorum queues and streams that have too few
-
-    Use -v to see all 5 steps.
     ");
     world.run(&INSTALL).assert_exit(0);
 }

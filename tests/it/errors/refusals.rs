@@ -251,7 +251,7 @@ fn rejects_changes_that_existing_volumes_prevent() {
 #[test]
 fn requires_yes_without_a_terminal() {
     let install = World::new().run(&["install", "prodmq"]);
-    assert_snapshot!(refused(&install, 64), @"
+    assert_snapshot!(refused(&install, 64), @r"
     $ mqctl install prodmq   [exit 64]
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
@@ -259,14 +259,12 @@ fn requires_yes_without_a_terminal() {
       +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
-    Use -v to see all 6 steps.
-
     error: `install` needs confirmation, but mqctl is not running interactively; nothing was changed
     hint: review the plan with --dry-run, then confirm with --yes
     see: mqctl explain CONSENT
     ");
     let delete = World::installed().run(&["delete", "prodmq"]);
-    assert_snapshot!(refused(&delete, 64), @"
+    assert_snapshot!(refused(&delete, 64), @r"
     $ mqctl delete prodmq   [exit 64]
     test / rabbitmq / prodmq     Delete the release, but keep its volumes, Secret and profile
 
@@ -276,10 +274,8 @@ fn requires_yes_without_a_terminal() {
       -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap
 
       Downtime   All queues are unavailable while the brokers are stopped
-      Clients    Connections are closed when their broker stops
-      Messages   Transient messages are lost when their broker stops
-
-    Use -v to see all 5 steps.
+      Clients    None are connected
+      Messages   No message loss is expected
 
     error: `delete` needs confirmation, but mqctl is not running interactively; nothing was changed
     hint: review the plan with --dry-run, then confirm with --yes
@@ -290,7 +286,7 @@ fn requires_yes_without_a_terminal() {
 #[test]
 fn purge_requires_the_release_name() {
     let purge = World::installed().run(&PURGE);
-    assert_snapshot!(refused(&purge, 64), @"
+    assert_snapshot!(refused(&purge, 64), @r"
     $ mqctl delete prodmq --purge   [exit 64]
     test / rabbitmq / prodmq     Delete the release, Secret and volumes
 
@@ -303,10 +299,8 @@ fn purge_requires_the_release_name() {
       !  Delete Secret prodmq-mqctl-credentials  DESTRUCTIVE: contains the Erlang cookie and password
 
       Downtime   All queues are unavailable while the brokers are stopped
-      Clients    Connections are closed when their broker stops
+      Clients    None are connected
       Keeps      the namespace, the history, the profile and its files
-
-    Use -v to see all 8 steps.
 
     error: this deletes data and needs confirmation, but mqctl is not running interactively; nothing was changed
     hint: review the plan with --dry-run, then confirm with --confirm prodmq
@@ -315,7 +309,7 @@ fn purge_requires_the_release_name() {
     let yes = World::installed().run(&[&PURGE[..], &["--yes"]].concat());
     assert!(refused(&yes, 64).contains("this deletes data"));
     let wrong = World::installed().run(&[&PURGE[..], &["--yes", "--confirm", "prodmp"]].concat());
-    assert_snapshot!(refused(&wrong, 64), @"
+    assert_snapshot!(refused(&wrong, 64), @r"
     $ mqctl delete prodmq --purge --yes --confirm prodmp   [exit 64]
     test / rabbitmq / prodmq     Delete the release, Secret and volumes
 
@@ -328,10 +322,8 @@ fn purge_requires_the_release_name() {
       !  Delete Secret prodmq-mqctl-credentials  DESTRUCTIVE: contains the Erlang cookie and password
 
       Downtime   All queues are unavailable while the brokers are stopped
-      Clients    Connections are closed when their broker stops
+      Clients    None are connected
       Keeps      the namespace, the history, the profile and its files
-
-    Use -v to see all 8 steps.
 
     error: `--confirm prodmp` does not match the release name; nothing was changed
     hint: mqctl delete … --confirm prodmq
@@ -344,7 +336,7 @@ fn protected_profile_requires_a_terminal() {
     let world = World::installed();
     world.profile("prodmq", &format!("{PROFILE}protected: true\n"));
     let run = world.run(&[&PURGE[..], &["--yes", "--confirm", "prodmq"]].concat());
-    assert_snapshot!(refused(&run, 64), @"
+    assert_snapshot!(refused(&run, 64), @r"
     $ mqctl delete prodmq --purge --yes --confirm prodmq   [exit 64]
     test / rabbitmq / prodmq     Delete the release, Secret and volumes
 
@@ -357,12 +349,10 @@ fn protected_profile_requires_a_terminal() {
       !  Delete Secret prodmq-mqctl-credentials  DESTRUCTIVE: contains the Erlang cookie and password
 
       Downtime   All queues are unavailable while the brokers are stopped
-      Clients    Connections are closed when their broker stops
+      Clients    None are connected
       Keeps      the namespace, the history, the profile and its files
 
     warning: `prodmq` is protected: to run this plan, you must type its name in a terminal
-
-    Use -v to see all 8 steps.
 
     error: `prodmq` is protected: to run this plan, type its name in a terminal; nothing was changed
     hint: to lift the protection, remove any `protected: true` from the profile, then run:

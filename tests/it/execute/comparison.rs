@@ -228,7 +228,7 @@ fn claims_success_only_for_the_queues_that_it_checked() {
     };
 
     assert!(line(&[queue_contents("orders", 7)]).contains("1 of 2 durable queues and 7 messages"));
-    assert!(line(&[]).ends_with("s Checked 3 volumes; didn't compare messages\n"));
+    assert_eq!(line(&[]), "", "a warning names the only queue");
 }
 
 fn interrupted(before: &Value, after: &Value) -> World {

@@ -167,14 +167,12 @@ fn replaces_an_expired_lease() {
     let world = World::with_secrets();
     world.object("lease.prodmq-mqctl", &objects::foreign_lease(1));
     let run = world.run(&INSTALL).assert_exit(0);
-    assert_snapshot!(abbreviate(&run.stderr), @"
+    assert_snapshot!(abbreviate(&run.stderr), @r"
     `prodmq` is locked by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; waiting up to 1 s
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 5 steps.
 
     Took over the lock held by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
        0.0s Created Secret prodmq-mqctl-credentials
@@ -220,14 +218,12 @@ fn second_install_names_the_first_and_keeps_nothing() {
     world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, PASSWORD));
     let run = world.run(&INSTALL).assert_exit(75);
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(run.stderr, @r"
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 6 steps.
 
     error: could not create Secret prodmq-mqctl-credentials: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
     hint: wait for it to finish, then run the same command again
@@ -260,13 +256,11 @@ fn uses_a_secret_that_another_install_created() {
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret);
     world.secrets_file(COOKIE, "another-password");
     let run = world.run(&INSTALL).assert_exit(78);
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(run.stderr, @r"
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 5 steps.
 
     error: could not create Secret prodmq-mqctl-credentials: another mqctl process just created the Secret `prodmq-mqctl-credentials` with a different password
     hint: run the same command again to compare them
@@ -425,14 +419,14 @@ fn abandon_removes_the_lease_and_the_pending_release() {
     world.write(LEASE, &renewed);
     let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["rollback"], "{run}");
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(run.stderr, @r"
     test / rabbitmq / prodmq     Remove the lock
 
       -  Remove Lease prodmq-mqctl  held by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
       ~  Roll back the release      Helm was interrupted at revision 4 (`pending-upgrade`); restarts pods that differ from the previous revision, and keeps the volumes
 
-      Clients    Connections are closed when their broker stops
-      Messages   Transient messages are lost when their broker stops
+      Clients    None are connected
+      Messages   No queue holds transient messages right now
 
     warning: the release is `pending-upgrade`, so make sure Helm isn't still running
     warning: the process holding the lock may still be running; it will stop after its current step

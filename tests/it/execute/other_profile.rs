@@ -31,16 +31,14 @@ fn a_renamed_profile_confirms_once() {
 
     let refused = world.run(&["upgrade", "dev", "--yes"]).assert_exit(64);
     refused.assert_unchanged();
-    assert_snapshot!(refused.stderr, @"
-    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
+    assert_snapshot!(refused.stderr, @r"
+    test / rabbitmq / prodmq     Upgrade
 
       +  release   prodmq
 
       ~  Switch to profile `dev`  the release will no longer belong to `prodmq`
 
     warning: release `prodmq` belongs to profile `prodmq`, not `dev`; is `test` the right kube context?
-
-    Use -v to see all 3 steps.
 
     error: release `prodmq` belongs to profile `prodmq`, not `dev`; nothing was changed
     hint: check that you're using the right kube context:

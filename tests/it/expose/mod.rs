@@ -30,8 +30,6 @@ fn opens_and_tests_a_node_port() {
     stderr | 
     stderr | warning: `ports`: passwords and messages are sent unencrypted over amqp
     stderr | 
-    stderr | Use -v to see both steps.
-    stderr | 
     stderr |    0.0s Created Service prodmq-external
     stderr |    0.0s The external address is assigned
     1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
@@ -169,8 +167,6 @@ fn warns_if_the_load_balancer_does_not_answer() {
     stderr | 
     stderr | warning: `ports`: passwords and messages are sent unencrypted over amqp and management
     stderr | 
-    stderr | Use -v to see both steps.
-    stderr | 
     stderr |    0.0s Created Service prodmq-external
     stderr | warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
     stderr |    0.0s The external address is assigned
@@ -231,7 +227,7 @@ fn warns_if_the_load_balancer_does_not_answer() {
 fn explains_a_missing_external_address() {
     let world = World::installed();
     let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl expose prodmq --yes --timeout 1s   [exit 75]
     test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
 
@@ -240,8 +236,6 @@ fn explains_a_missing_external_address() {
 
     warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
     warning: `ports`: passwords and messages are sent unencrypted over amqp
-
-    Use -v to see both steps.
 
        0.0s Created Service prodmq-external
     error: failed while waiting for the external address: `prodmq-external` has no address after 1s: the cluster has no load balancer (on kind, k3d and bare metal, you have to install one)
@@ -302,7 +296,7 @@ fn plan_lists_manual_changes_of_the_service() {
     world.object("service.prodmq-external", &service);
     let run = world.run(&["expose", "prodmq", "--port", "amqp", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.stdout, @"
+    assert_snapshot!(run.stdout, @r"
     test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
 
       ~  Update Service prodmq-external  ports amqp instead of amqp and management; source ranges none instead of 10.0.0.0/8
@@ -310,8 +304,6 @@ fn plan_lists_manual_changes_of_the_service() {
 
     warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
     warning: `ports`: passwords and messages are sent unencrypted over amqp
-
-    Use -v to see both steps.
     ");
     let run = world
         .run(&["expose", "prodmq", "--port", "amqp", "--yes", "--timeout", "1s"])

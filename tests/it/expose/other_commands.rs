@@ -79,7 +79,7 @@ fn install_creates_the_service_of_the_profile() {
     world.write("balancer", LOAD_BALANCER_IP);
     let run = world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "apply", "annotate"]);
-    assert_snapshot!(abbreviate(&run.output()), @"
+    assert_snapshot!(abbreviate(&run.output()), @r"
     $ mqctl install prodmq --yes --timeout 1s   [exit 0]
     External address: amqp://user@127.83.0.1:5672
     prodmq is ready.
@@ -96,8 +96,6 @@ fn install_creates_the_service_of_the_profile() {
 
     warning: `expose.ports`: passwords and messages are sent unencrypted over amqp
 
-    Use -v to see all 7 steps.
-
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release
        0.0s Created Service prodmq-external
@@ -113,15 +111,11 @@ fn install_creates_the_service_of_the_profile() {
     service["spec"]["publishNotReadyAddresses"] = json!(true);
     world.object("service.prodmq-external", &service);
     let run = world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl plan prodmq --detailed-exitcode   [exit 2]
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ~  Update Service prodmq-external  endpoints for ready brokers only
-
-    warning: `expose.ports`: passwords and messages are sent unencrypted over amqp
-
-    Use -v to see all 3 steps.
     ");
 }
 
@@ -215,7 +209,7 @@ fn explains_each_rejection() {
     error: `prodmq` is not installed, so there is nothing to expose; nothing was changed
     hint: mqctl install prodmq
     ");
-    assert_snapshot!(refused(World::installed(), &[], 64), @"
+    assert_snapshot!(refused(World::installed(), &[], 64), @r"
     $ mqctl expose prodmq   [exit 64]
     test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
 
@@ -224,8 +218,6 @@ fn explains_each_rejection() {
 
     warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
     warning: `ports`: passwords and messages are sent unencrypted over amqp
-
-    Use -v to see both steps.
 
     error: `expose` needs confirmation, but mqctl is not running interactively; nothing was changed
     hint: review the plan with --dry-run, then confirm with --yes

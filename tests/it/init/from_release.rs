@@ -82,8 +82,6 @@ fn creates_a_profile_from_a_stable_release() {
     stderr |   +  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
     stderr |   ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
     stderr | 
-    stderr | Existing risks: GRACE (use -v for details)
-    stderr | 
     stderr |    0.0s The profile matches the release
     stderr |    0.0s Created profiles/prodmq.yaml
     stderr |    0.0s Wrote profiles/.gitignore
@@ -303,8 +301,6 @@ fn creates_a_profile_from_a_bitnami_release() {
       +  Write profiles/.gitignore              keeps *.secrets.yaml out of Git
       +  Write prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
       ~  Write Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
-
-    Existing risks: GRACE (use -v for details)
     ");
     let run = world.run(&[&init[..], &["--yes", "-vv", "-o", "json"]].concat()).assert_exit(0);
     canaries(&world, &run);
@@ -339,11 +335,9 @@ fn second_run_changes_nothing() {
     world.run(&IMPORT_STABLE).assert_exit(0);
     let run = world.run(&IMPORT_STABLE).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
     test / rabbitmq / prodmq     nothing to write: profiles/prodmq.yaml matches the release, and the credentials are already in the secrets file and the Secret
-
-    Existing risks: GRACE (use -v for details)
     ");
 }
 

@@ -27,8 +27,6 @@ fn first_install_uses_existing_secrets() {
     stderr |   +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
     stderr |   +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
     stderr | 
-    stderr | Use -v to see all 5 steps.
-    stderr | 
     stderr |    0.0s Created Secret prodmq-mqctl-credentials
     stderr |    0.0s Installed the Helm release
     stderr |    0.0s 3 brokers are ready
@@ -36,7 +34,8 @@ fn first_install_uses_existing_secrets() {
     stderr |    0.0s The release matches the profile
     1. reads helm get manifest prodmq --namespace rabbitmq --kube-context test
     2. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
-    3. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+    3. reads kubectl --context test --namespace rabbitmq version --output json
+    4. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
       < {
       <   "apiVersion": "v1",
       <   "items": [
@@ -100,7 +99,7 @@ fn first_install_uses_existing_secrets() {
       <   ],
       <   "kind": "List"
       < }
-    4. CHANGES helm upgrade --install prodmq '~/home/.cache/mqctl/charts/builtin-1.1.0-CHART' --disable-openapi-validation --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
+    5. CHANGES helm upgrade --install prodmq '~/home/.cache/mqctl/charts/builtin-1.1.0-CHART' --disable-openapi-validation --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
       < {
       <   "annotations": {
       <     "mqctl/values": "VALUES"
@@ -118,11 +117,11 @@ fn first_install_uses_existing_secrets() {
       <     "size": "8Gi"
       <   }
       < }
-    5. CHANGES kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.8-management'
-    6. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
-    7. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
-    8. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
-    9. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    6. CHANGES kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.8-management'
+    7. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    8. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
+    9. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
+    10. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < {
       <   "apiVersion": "v1",
       <   "kind": "DeleteOptions",
@@ -146,14 +145,12 @@ fn generates_and_saves_missing_secrets_first() {
             "work/profiles/prodmq.secrets.yaml (600)"
         ]
     );
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(run.stderr, @r"
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 6 steps.
 
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Wrote prodmq.secrets.yaml
@@ -245,15 +242,13 @@ fn prints_the_report_as_json() {
 fn dry_run_changes_nothing() {
     let run = World::new().run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl install prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 6 steps.
     ");
     let json =
         World::new().run(&["install", "prodmq", "--dry-run", "--yes", "-o", "json"]).assert_exit(0);
@@ -303,7 +298,8 @@ fn passes_the_target_to_each_process() {
         let context =
             if call.program == "helm" { "--kube-context other" } else { "--context other" };
         let all = ["--kubeconfig ~/home/kubeconfig", context, "--namespace elsewhere"];
-        let all = if call.fits("* namespace/elsewhere") { &all[..2] } else { &all };
+        let is_cluster_wide = call.fits("* namespace/elsewhere") || call.fits("* --all-namespaces");
+        let all = if is_cluster_wide { &all[..2] } else { &all };
         assert!(all.iter().all(|part| line.contains(part)), "{call}");
     }
 }
@@ -313,14 +309,12 @@ fn stops_and_reports_at_a_failed_step() {
     let world = World::with_secrets();
     world.respond("helm upgrade *", 1, "", "Error: INSTALLATION FAILED: no such luck");
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(1);
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl install prodmq --yes   [exit 1]
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 5 steps.
 
        0.0s Created Secret prodmq-mqctl-credentials
     error: could not install the Helm release: `helm upgrade`: INSTALLATION FAILED: no such luck
@@ -340,14 +334,12 @@ fn reports_another_helm_operation_as_temporary() {
     let words =
         "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
     world.respond("helm upgrade *", 1, "", words);
-    assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).assert_exit(75).output(), @"
+    assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).assert_exit(75).output(), @r"
     $ mqctl install prodmq --yes   [exit 75]
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 5 steps.
 
        0.0s Created Secret prodmq-mqctl-credentials
     error: could not install the Helm release: `helm upgrade`: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress: another Helm process is changing this release
@@ -373,8 +365,6 @@ fn timeout_report_shows_the_state_of_each_pod() {
 
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 5 steps.
 
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release
@@ -403,13 +393,11 @@ fn checks_brokers_after_the_pods_are_ready() {
     foreign["cookie"] = "00".repeat(32).into();
     world.chart("answer.prodmq-2", &foreign);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
-    assert_snapshot!(abbreviate(&run.stderr), @"
+    assert_snapshot!(abbreviate(&run.stderr), @r"
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  cookie and password from prodmq.secrets.yaml; also creates namespace rabbitmq
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 5 steps.
 
        0.0s Created Secret prodmq-mqctl-credentials
        0.0s Installed the Helm release

@@ -122,7 +122,7 @@ fn a_reinstall_restores_a_lost_secrets_file_from_the_cluster() {
         kept.contains(&format!("erlangCookie: \"{COOKIE}\"\npassword: \"{PASSWORD}\"\n")),
         "{kept}"
     );
-    assert_snapshot!(abbreviate(&run.stderr), @"
+    assert_snapshot!(abbreviate(&run.stderr), @r"
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Write prodmq.secrets.yaml  Erlang cookie and password: copied from the Secret in the cluster, mode 0600
@@ -130,8 +130,6 @@ fn a_reinstall_restores_a_lost_secrets_file_from_the_cluster() {
            Will reuse existing volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
            Will check that their queues and messages are back
       +  Add queue members          to quorum queues and streams that have too few
-
-    Use -v to see all 6 steps.
 
        0.0s Wrote prodmq.secrets.yaml
        0.0s Installed the Helm release
@@ -261,8 +259,6 @@ fn reports_a_password_that_differs_from_the_volumes() {
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ~  Upgrade the Helm release  no object changes
-
-    Use -v to see all 4 steps.
 
        0.0s Upgraded the Helm release
        0.0s 3 brokers are ready

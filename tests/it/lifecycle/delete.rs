@@ -10,7 +10,7 @@ use crate::harness::world::{SECRETS_FILE, World};
 fn stops_brokers_in_order_and_keeps_the_data() {
     let world = World::installed();
     let run = world.run(&["delete", "prodmq", "--yes"]);
-    assert_snapshot!(abbreviate(&run), @"
+    assert_snapshot!(abbreviate(&run), @r"
     $ mqctl delete prodmq --yes   [exit 0]
     stdout | Kept volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials and the profile.
     stdout | To reinstall with the existing data: mqctl install prodmq
@@ -23,10 +23,8 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     stderr |   -  Uninstall the Helm release  deletes the StatefulSet, Services and ConfigMap
     stderr | 
     stderr |   Downtime   All queues are unavailable while the brokers are stopped
-    stderr |   Clients    Connections are closed when their broker stops
-    stderr |   Messages   Transient messages are lost when their broker stops
-    stderr | 
-    stderr | Use -v to see all 5 steps.
+    stderr |   Clients    None are connected
+    stderr |   Messages   No message loss is expected
     stderr | 
     stderr |    0.0s Stopped prodmq-2
     stderr |    0.0s Stopped prodmq-1
@@ -34,15 +32,17 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     stderr |    0.0s Uninstalled the Helm release
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads helm status prodmq --output json HELM_TARGET
-    3. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+    3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_backup:count
+    4. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_clients:list
+    5. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
-    4. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
-    5. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
-    6. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
-    7. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
-    8. reads helm status prodmq --output json HELM_TARGET
-    9. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
-    10. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    6. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
+    7. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
+    8. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
+    9. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
+    10. reads helm status prodmq --output json HELM_TARGET
+    11. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
+    12. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     ");
     let left = world.files_below("cluster");
@@ -64,7 +64,7 @@ fn purge_deletes_volumes_and_secret() {
         run.changing_verbs(),
         ["annotate", "scale", "scale", "scale", "uninstall", "delete", "delete"]
     );
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
     Purged. The rest is kept for a later reinstall or restore. To delete it too:
       kubectl --context test --namespace rabbitmq delete --ignore-not-found configmap/prodmq-mqctl-journal
@@ -82,10 +82,8 @@ fn purge_deletes_volumes_and_secret() {
       !  Delete Secret prodmq-mqctl-credentials  DESTRUCTIVE: contains the Erlang cookie and password
 
       Downtime   All queues are unavailable while the brokers are stopped
-      Clients    Connections are closed when their broker stops
+      Clients    None are connected
       Keeps      the namespace, the history, the profile and its files
-
-    Use -v to see all 8 steps.
 
        0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s Stopped prodmq-2
@@ -103,7 +101,7 @@ fn purge_deletes_volumes_and_secret() {
 fn dry_run_lists_what_a_purge_deletes() {
     let run = World::installed().run(&["delete", "prodmq", "--purge", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl delete prodmq --purge --dry-run   [exit 0]
     test / rabbitmq / prodmq     Delete the release, Secret and volumes
 
@@ -118,8 +116,6 @@ fn dry_run_lists_what_a_purge_deletes() {
       Downtime   All queues are unavailable while the brokers are stopped
       Clients    None are connected
       Keeps      the namespace, the history, the profile and its files
-
-    Use -v to see all 8 steps.
     ");
 }
 

@@ -72,7 +72,7 @@ fn deletes_volumes(run: &Transcript) -> bool {
 #[test]
 fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
     let world = running();
-    assert_snapshot!(world.run(&PLAN).assert_exit(0).stdout, @"
+    assert_snapshot!(world.run(&PLAN).assert_exit(0).stdout, @r"
     test / rabbitmq / prodmq     Rebuild: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       ·  Save the definitions        to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
@@ -85,14 +85,13 @@ fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
     warning: this can't be undone without a backup, so create one first:
              mqctl backup create prodmq --repository backups
     warning: RabbitMQ doesn't export queues that aren't running, so redeclare them and their bindings after an import: queue `/ stuck`
+
     1,219 messages will be lost, plus an unknown number in 2 queues
           1212  orders
              4  bills
        unknown  events (stream)
        unknown  stuck (not responding)
              3  in temporary queues
-
-    Use -v to see all 13 steps.
     ");
     let refused = world.run(&["rebuild", "prodmq", "--yes"]).assert_exit(64);
     refused.assert_unchanged();

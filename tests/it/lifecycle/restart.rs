@@ -22,7 +22,7 @@ fn restarts_the_highest_ordinal_first() {
     let world = with_queues(World::installed());
     let run = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl restart prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     Restart 3 brokers
 
@@ -31,8 +31,6 @@ fn restarts_the_highest_ordinal_first() {
       Restarts   3 brokers, one at a time
       Clients    None are connected
       Messages   No message loss is expected
-
-    Use -v to see all 3 steps.
     ");
     world.run(&["restart", "prodmq"]).assert_exit(64).assert_unchanged();
     let run = world.run(&["restart", "prodmq", "--yes", "-o", "json"]).assert_exit(0);

@@ -40,7 +40,7 @@ fn stops_brokers_in_order_and_keeps_the_release() {
     let before = world.files_below("cluster");
     let run = world.run(&STOP).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale", "scale"]);
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl stop prodmq --yes   [exit 0]
     prodmq is stopped. Its data is still on the volumes.
     To start it again: mqctl start prodmq
@@ -51,10 +51,8 @@ fn stops_brokers_in_order_and_keeps_the_release() {
       ~  Stop prodmq-0  last, so that it has the newest metadata
 
       Downtime   All queues are unavailable while the brokers are stopped
-      Clients    Connections are closed when their broker stops
-      Messages   Transient messages are lost when their broker stops
-
-    Use -v to see all 5 steps.
+      Clients    None are connected
+      Messages   No message loss is expected
 
        0.0s Stopped prodmq-2
        0.0s Stopped prodmq-1
@@ -78,14 +76,12 @@ fn starts_the_previous_number_of_brokers() {
     world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
     let run = world.run(&START).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["scale"]);
-    assert_snapshot!(abbreviate(&run.output()), @"
+    assert_snapshot!(abbreviate(&run.output()), @r"
     $ mqctl start prodmq --yes   [exit 0]
     prodmq is ready.
     test / rabbitmq / prodmq     Start 3 brokers (stopped by alice@laptop at 2026-03-02T20:00:00Z)
 
       ~  Start 3 brokers  one at a time
-
-    Use -v to see all 3 steps.
 
        0.0s Scaled the StatefulSet to 3 brokers
        0.0s 3 brokers are ready
@@ -102,7 +98,7 @@ fn shows_the_plan_and_asks_for_confirmation() {
     let world = World::installed();
     let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl stop prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     Stop all brokers, keeping the release and its data
 
@@ -113,8 +109,6 @@ fn shows_the_plan_and_asks_for_confirmation() {
       Downtime   All queues are unavailable while the brokers are stopped
       Clients    None are connected
       Messages   No message loss is expected
-
-    Use -v to see all 5 steps.
     ");
     world.run(&["stop", "prodmq"]).assert_exit(64).assert_unchanged();
     let world = stopped();
@@ -125,8 +119,6 @@ fn shows_the_plan_and_asks_for_confirmation() {
     test / rabbitmq / prodmq     Start 3 brokers (stopped by alice@laptop at 2026-03-02T20:00:00Z)
 
       ~  Start 3 brokers  one at a time
-
-    Use -v to see all 3 steps.
     ");
     world.run(&["start", "prodmq"]).assert_exit(64).assert_unchanged();
 }

@@ -94,11 +94,10 @@ fn dry_run_shows_the_plan_and_changes_nothing() {
 
     run.assert_unchanged();
     assert!(!world.path("trials").exists());
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl migrate prodmq --chart builtin --dry-run   [exit 0]
     test / rabbitmq / prodmq     Switch to the built-in chart with rabbitmq:4.0.5-management
 
-      ·  Save the definitions          to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Keep Secret prodmq            for applications, until `delete --purge`
       ~  Stop prodmq-2
       ~  Stop prodmq-1
@@ -143,8 +142,6 @@ fn dry_run_shows_the_plan_and_changes_nothing() {
       Unchanged   Volumes, node names, credentials, addresses and RabbitMQ version
       Rollback    Automatic if the new brokers don't serve, or data is missing
       Checks      A real run first compares a trial broker with yours, and tests the volumes
-
-    Use -v to see all 14 steps.
     ");
 }
 

@@ -89,8 +89,6 @@ fn plan_explains_the_reason_and_the_message_transfer() {
       Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
       Clients        point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first; until then, prodmq keeps serving them
       Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
-
-    Use -v to see all 14 steps.
     ");
 }
 
@@ -123,8 +121,6 @@ fn moves_and_counts_all_messages() {
       Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
       Clients        point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first; until then, prodmq keeps serving them
       Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
-
-    Use -v to see all 14 steps.
 
        0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
        0.0s Counted the messages
@@ -254,8 +250,6 @@ fn reports_queues_missing_in_the_new_cluster() {
       Clients        point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first; until then, prodmq keeps serving them
       Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
 
-    Use -v to see all 14 steps.
-
        0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
        0.0s Counted the messages
        0.0s Wrote profiles/.gitignore
@@ -380,8 +374,6 @@ fn stops_waiting_for_messages_at_the_timeout() {
       Cost           3 extra brokers until prodmq is retired, each with 8Gi of storage and up to 1Gi of memory
       Clients        point them to amqp://user@prodmq-next.rabbitmq.svc:5672, consumers first; until then, prodmq keeps serving them
       Rollback       prodmq runs until --retire and keeps its volumes (mqctl install prodmq), but moved messages exist only in prodmq-next
-
-    Use -v to see all 14 steps.
 
        0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
        0.0s Counted the messages

@@ -121,7 +121,7 @@ fn retire_deletes_remaining_shovels() {
 fn retires_the_old_cluster_when_it_is_empty() {
     let world = moved();
     let plan = world.run(&[&RETIRE[..3], &["--dry-run"]].concat()).assert_exit(0);
-    assert_snapshot!(plan.output(), @"
+    assert_snapshot!(plan.output(), @r"
     $ mqctl migrate prodmq --retire --dry-run   [exit 0]
     test / rabbitmq / prodmq     Retire the release, keeping its volumes, Secret and profile
 
@@ -134,8 +134,6 @@ fn retires_the_old_cluster_when_it_is_empty() {
       Downtime   All queues are unavailable while the brokers are stopped
       Clients    None are connected
       Messages   No message loss is expected
-
-    Use -v to see all 8 steps.
     ");
     let run = world.run(&RETIRE).assert_exit(0);
     assert_snapshot!(run.stdout, @"

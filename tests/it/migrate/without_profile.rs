@@ -56,8 +56,6 @@ fn takes_the_settings_and_the_password_from_the_cluster() {
 
     warning: not carried over: the sidecars `metrics`
     warning: not carried over: any other files, affinity, external address, NetworkPolicy and monitoring of prodmq; compare with its manifests
-
-    Use -v to see all 14 steps.
     ");
 
     without_secrets(&world.run(&MIGRATE).assert_exit(0));

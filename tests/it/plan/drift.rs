@@ -180,7 +180,7 @@ fn reports_another_volume_size_or_class() {
     let mut claim = objects::claim("data-prodmq-1");
     claim["spec"]["resources"]["requests"]["storage"] = json!("16Gi");
     world.object("persistentvolumeclaim.data-prodmq-1", &claim);
-    assert_snapshot!(told(&world), @"
+    assert_snapshot!(told(&world), @r"
     status [exit 0]
       drift         volume data-prodmq-1 is 16Gi, but the profile specifies 8Gi and volumes cannot shrink: storage: {size: 16Gi}   # in the profile
     json: objects storage: 8Gi / 16Gi
@@ -188,7 +188,6 @@ fn reports_another_volume_size_or_class() {
     drift from the profile
       objects  volume data-prodmq-1 is 16Gi, but the profile specifies 8Gi and volumes cannot shrink
                fix: storage: {size: 16Gi}   # in the profile
-    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: objects storage: 8Gi / 16Gi
     ");
     let world = without_drift();
@@ -213,7 +212,7 @@ fn reports_another_volume_size_or_class() {
 #[test]
 fn recommends_parallel_pod_management() {
     let world = with_set(|set| set["spec"]["podManagementPolicy"] = json!("OrderedReady"));
-    assert_snapshot!(told(&world), @"
+    assert_snapshot!(told(&world), @r"
     status [exit 0]
       drift         the StatefulSet is OrderedReady, but the profile requires Parallel: mqctl upgrade prodmq --recreate-statefulset
                     # its pods keep running
@@ -223,7 +222,6 @@ fn recommends_parallel_pod_management() {
       objects  the StatefulSet is OrderedReady, but the profile requires Parallel
                fix: mqctl upgrade prodmq --recreate-statefulset
                     # its pods keep running
-    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: objects podManagementPolicy: Parallel / OrderedReady
     ");
 }

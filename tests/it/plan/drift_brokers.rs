@@ -16,7 +16,7 @@ fn reports_brokers_of_different_versions() {
     let mut answer = objects::broker_status("prodmq-2");
     answer["version"] = json!("4.3.9");
     world.object("answer.prodmq-2", &answer);
-    assert_snapshot!(told(&world), @"
+    assert_snapshot!(told(&world), @r"
     status [exit 0]
       drift         the brokers are running different versions (prodmq-0 4.3.8, prodmq-1 4.3.8, prodmq-2 4.3.9): mqctl upgrade prodmq
     json: broker versions: 4.3.8-management / 4.3.8, 4.3.9
@@ -24,14 +24,13 @@ fn reports_brokers_of_different_versions() {
     drift from the profile
       broker   the brokers are running different versions (prodmq-0 4.3.8, prodmq-1 4.3.8, prodmq-2 4.3.9)
                fix: mqctl upgrade prodmq
-    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker versions: 4.3.8-management / 4.3.8, 4.3.9
     ");
 }
 
 #[test]
 fn reports_a_missing_user() {
-    assert_snapshot!(told(&with_broker_status(&json!({"users": [{"name": "user", "tags": ["monitoring"]}]}))), @"
+    assert_snapshot!(told(&with_broker_status(&json!({"users": [{"name": "user", "tags": ["monitoring"]}]}))), @r"
     status [exit 0]
       drift         user `user` is not an administrator: mqctl ctl prodmq --broker prodmq-0 -- set_user_tags user administrator
     json: broker user: administrator / monitoring
@@ -39,7 +38,6 @@ fn reports_a_missing_user() {
     drift from the profile
       broker   user `user` is not an administrator
                fix: mqctl ctl prodmq --broker prodmq-0 -- set_user_tags user administrator
-    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker user: administrator / monitoring
     ");
     assert_snapshot!(told(&with_broker_status(&json!({"users": []}))), @r"
@@ -52,7 +50,6 @@ fn reports_a_missing_user() {
       broker   user `user` doesn't exist on the brokers
                fix: mqctl doctor prodmq
                     # prints the commands that create it
-    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker user: administrator / no such user
     ");
 }
@@ -61,7 +58,7 @@ fn reports_a_missing_user() {
 fn reports_guest_unless_the_definitions_contain_it() {
     let users = json!([{"name": "user", "tags": ["administrator"]}, {"name": "guest", "tags": ["administrator"]}]);
     let world = with_broker_status(&json!({"users": users}));
-    assert_snapshot!(told(&world), @"
+    assert_snapshot!(told(&world), @r"
     status [exit 0]
       drift         the default user `guest` exists, and its password is well known: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
     json: broker guest: no such user / guest
@@ -69,7 +66,6 @@ fn reports_guest_unless_the_definitions_contain_it() {
     drift from the profile
       broker   the default user `guest` exists, and its password is well known
                fix: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
-    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker guest: no such user / guest
     ");
     world.write("work/profiles/d.json", &json!({"users": [{"name": "guest"}]}).to_string());
@@ -80,7 +76,7 @@ fn reports_guest_unless_the_definitions_contain_it() {
 #[test]
 fn reports_disabled_feature_flags() {
     let world = with_broker_status(&json!({"flagsOff": ["khepri_db", "rabbitmq_4.2.0"]}));
-    assert_snapshot!(told(&world), @"
+    assert_snapshot!(told(&world), @r"
     status [exit 0]
       drift         stable feature flags are disabled (khepri_db, rabbitmq_4.2.0), but the next version requires them: mqctl upgrade prodmq --enable-feature-flags
     json: broker featureFlags: all stable flags / khepri_db, rabbitmq_4.2.0
@@ -88,7 +84,6 @@ fn reports_disabled_feature_flags() {
     drift from the profile
       broker   stable feature flags are disabled (khepri_db, rabbitmq_4.2.0), but the next version requires them
                fix: mqctl upgrade prodmq --enable-feature-flags
-    Existing risks: EPHEMERAL, GRACE (use -v for details)
     json: broker featureFlags: all stable flags / khepri_db, rabbitmq_4.2.0
     ");
     let plan = world

@@ -23,13 +23,11 @@ const MORE_MEMORY: &str = "resources: {limits: {memory: 2Gi}}\n";
 
 #[test]
 fn diff_adds_the_objects_and_no_steps() {
-    assert_snapshot!(plan(LESS_MEMORY, MORE_MEMORY, &["--diff"]), @"
-    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
+    assert_snapshot!(plan(LESS_MEMORY, MORE_MEMORY, &["--diff"]), @r"
+    test / rabbitmq / prodmq     Upgrade
 
       ~  resources.limits.memory   512Mi -> 2Gi
 
-      ~  Test the change           on a trial broker
-      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  1 object changed
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 2Gi
@@ -39,8 +37,6 @@ fn diff_adds_the_objects_and_no_steps() {
       Clients    None are connected
       Messages   No message loss is expected
       Rollback   Automatic if a broker fails, or serves worse than before
-
-    Use -v to see all 9 steps.
     ");
 }
 
@@ -97,23 +93,18 @@ fn a_named_entry_of_a_list_shows_only_its_changed_field() {
         let entries = format!("{{name: LANG, value: C}}, {{name: TZ, value: {zone}}}");
         format!("values: {{extraEnv: [{entries}]}}\n")
     };
-    assert_snapshot!(plan(&variables("UTC"), &variables("CET"), &[]), @"
-    test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
+    assert_snapshot!(plan(&variables("UTC"), &variables("CET"), &[]), @r"
+    test / rabbitmq / prodmq     Upgrade
 
       ~  values.extraEnv.TZ.value   UTC -> CET
 
-      ~  Test the change           on a trial broker
-      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  1 object changed
-           ~ StatefulSet/prodmq
       ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 
       Restarts   3 brokers, one at a time
       Clients    None are connected
       Messages   No message loss is expected
       Rollback   Automatic if a broker fails, or serves worse than before
-
-    Use --diff to see the manifests, or -v to see all 9 steps.
     ");
 }
 
@@ -154,32 +145,30 @@ fn a_pipeline_prints_the_same_rows_as_plan() {
     let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
     let log = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0).stderr;
 
-    let (shared, _counts) = page.split_once("  Clients ").unwrap();
-    assert!(log.starts_with(shared), "{page}\n{log}");
-
-    // Nobody reviews the plan in a pipeline, so mqctl doesn't ask a broker for the counts.
-    assert!(log.contains("Clients    Connections are closed"), "{log}");
-    assert!(log.contains("Messages   Transient messages are lost"), "{log}");
+    let rows = page.split_once("Next: ").map_or(page.as_str(), |(rows, _)| rows);
+    assert!(
+        rows.contains("Clients    None are connected") && log.starts_with(rows),
+        "{page}\n{log}"
+    );
 }
 
 #[test]
-fn an_existing_risk_takes_one_line_and_a_new_one_is_spelled_out() {
+fn shows_a_new_risk_but_not_an_existing_one() {
     let low_memory = DEPLOYED_MANIFEST.replace("512Mi", "256Mi");
     let details = "a memory limit of 256Mi is too low";
     let world = with_next_manifest(&low_memory);
 
     let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
-    assert!(page.contains(details) && !page.contains("Existing risks"), "{page}");
+    assert!(page.contains(details), "{page}");
 
     // Now the deployed revision has the risk too, and something else changes.
     let deployed = low_memory.replace("GracePeriodSeconds: 600", "GracePeriodSeconds: 500");
     world.write("cluster/manifest", &deployed);
     let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
-    assert!(page.contains("\nExisting risks: MEM (use -v for details)\n"), "{page}");
-    assert!(!page.contains(details), "{page}");
+    assert!(!page.contains("MEM"), "{page}");
 
     let verbose = world.run(&["plan", "prodmq", "-v"]).assert_exit(0).stdout;
-    assert!(verbose.contains(details) && !verbose.contains("Existing risks"), "{verbose}");
+    assert!(verbose.contains(details), "{verbose}");
 }
 
 #[test]

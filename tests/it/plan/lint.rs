@@ -300,8 +300,6 @@ fn warns_before_a_first_install_of_stable() {
                    fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
       PDB-DRAIN    without a PodDisruptionBudget, draining nodes may stop all brokers at once
                    fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector app=rabbitmq,release=prodmq --max-unavailable 1
-
-    Use -v to see all 7 steps.
     ");
 }
 
@@ -447,7 +445,7 @@ fn prints_risks_of_bitnami_as_json() {
 }
 
 #[test]
-fn reports_risks_of_an_installed_release() {
+fn reports_risks_of_an_installed_release_only_on_request() {
     let world = World::installed();
     use_external_chart(&world, "bitnami", "");
     world.object("release", &external_release("16.0.16"));
@@ -455,7 +453,10 @@ fn reports_risks_of_an_installed_release() {
     world.object("next", &rendered_revision("bitnami"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("nothing to change"), "{run}");
-    assert!(run.stdout.contains("Existing risks: KHEPRI-LEADER"), "{run}");
+    assert!(!run.stdout.contains("KHEPRI-LEADER"), "{run}");
+
+    let verbose = world.run(&["plan", "prodmq", "-v"]).assert_exit(0);
+    assert!(verbose.stdout.contains("KHEPRI-LEADER"), "{verbose}");
 }
 
 #[test]
@@ -570,7 +571,7 @@ fn plans_without_helm_warn_about_a_withdrawn_image() {
         json!([{"name": "rabbitmq", "image": WITHDRAWN, "volumeMounts": mounts}]);
     world.object("statefulset.prodmq", &set);
 
-    for command in ["restart", "stop", "start"] {
+    for command in ["restart", "stop"] {
         let run = world.run(&[command, "prodmq", "--dry-run"]).assert_exit(0);
         assert!(run.stdout.contains(WITHDRAWN) && run.stdout.contains(ARCHIVED), "{run}");
     }

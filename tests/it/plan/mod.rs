@@ -18,15 +18,13 @@ use crate::harness::world::{PROFILE, World};
 fn plans_a_first_install() {
     let run = World::new().run(&["plan", "prodmq"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       +  Create Secret prodmq-mqctl-credentials  generated Erlang cookie and password (32 characters); also creates namespace rabbitmq
       +  Write prodmq.secrets.yaml               Erlang cookie and password: same as in the Secret, mode 0600
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
-
-    Use -v to see all 6 steps.
     ");
 }
 
@@ -120,7 +118,7 @@ fn warns_about_risky_settings() {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     Install: builtin 1.1.0 · RabbitMQ 4.3.8-management · 2 brokers · 8Gi each
 
@@ -129,8 +127,6 @@ fn warns_about_risky_settings() {
       +  Install the Helm release                1 StatefulSet, 2 Services, 4 other objects
 
     warning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number
-
-    Use -v to see all 6 steps.
     ");
 }
 

@@ -15,7 +15,7 @@ use crate::harness::world::World;
 #[test]
 fn finds_the_last_stopped_broker_from_pods_and_volumes() {
     let run = first_broker_waiting().run(&COLLECT_EVIDENCE);
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
@@ -36,7 +36,7 @@ fn finds_the_last_stopped_broker_from_pods_and_volumes() {
       ~  Run 2 helper pods  deleted afterward; no data is changed
 
        0.0s Read 2 of 2 volumes
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     ");
 }
 
@@ -292,10 +292,10 @@ fn replaces_saved_evidence_only_with_consent() {
         std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
     let run = world.run(&COLLECT_EVIDENCE[..3]).assert_exit(64);
     assert!(run.stdout.contains("1 of 3 brokers read"), "{run}");
-    assert_snapshot!(run.stderr, @"
-    test / rabbitmq / prodmq     Save the evidence
+    assert_snapshot!(run.stderr, @r"
+    test / rabbitmq / prodmq     Save what the brokers' volumes show
 
-      ~  Write ConfigMap prodmq-mqctl-evidence  replaces the evidence from an earlier outage
+      ~  Write ConfigMap prodmq-mqctl-evidence  replaces the readings from an earlier outage
 
     error: `recover` needs confirmation, but mqctl is not running interactively; nothing was changed
     hint: review the plan with --dry-run, then confirm with --yes

@@ -149,11 +149,11 @@ fn resets_the_force_boot_value_of_the_chart() {
       1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s    recommended
       2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 330 s
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
 
       ~  Back up the data on prodmq-0, prodmq-1, prodmq-2  to the same volumes, since it's unclear which broker is newest
-      ~  Hold back prodmq-0, prodmq-1            recreates StatefulSet prodmq, starting at ordinal 2
+      ~  Hold back prodmq-0, prodmq-1            recreates StatefulSet prodmq, starting at pod prodmq-2
       !  Enable force boot in the chart          DESTRUCTIVE: runs helm upgrade to force-boot prodmq-2
       -  Delete the force_load file in prodmq-2  if it's still there
       ~  Recreate StatefulSet prodmq             with all its replicas; running pods are kept
@@ -164,8 +164,6 @@ fn resets_the_force_boot_value_of_the_chart() {
       ·  Wait for 3 brokers                      up to 10m
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
-
-    Use -v to see all 17 steps.
 
        0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
        0.0s Held back prodmq-0, prodmq-1

@@ -47,7 +47,7 @@ fn auto_leaves_the_decision_to_the_user() {
 #[test]
 fn serves_from_the_survivor_and_keeps_all_claims() {
     let world = two_nodes_lost();
-    assert_snapshot!(world.run(&FORCE_BOOT).output(), @"
+    assert_snapshot!(world.run(&FORCE_BOOT).output(), @r"
     $ mqctl force-boot prodmq --broker 0 --confirm prodmq   [exit 3]
     prodmq is serving clients, but not with all brokers:
       prodmq-1, prodmq-2: given up and held back
@@ -61,14 +61,12 @@ fn serves_from_the_survivor_and_keeps_all_claims() {
       ·  Save the definitions          to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Hold back prodmq-1, prodmq-2  until replaced; no volume is touched
       !  Force-boot prodmq-0           DESTRUCTIVE: may lose the newest queues and users
-           First fences off prodmq-1, prodmq-2, so that the old data can't come back
       !  Forget prodmq-1, prodmq-2     DESTRUCTIVE: moves all queues to the survivors
-           No known queue depends on prodmq-1, prodmq-2
 
-    Existing risks: GRACE (use -v for details)
     warning: power off the unreachable nodes if you can: brokers that are only cut off keep their clients and go on confirming messages, which the survivors never get
 
-    Use -v to see all 11 steps.
+    First fences off prodmq-1, prodmq-2, so that the old data can't come back
+    No known queue depends on prodmq-1, prodmq-2
 
        0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s Held back prodmq-1, prodmq-2
@@ -153,21 +151,20 @@ fn replacing_the_volumes_takes_its_own_confirmation() {
         world.run(&CONFIRMED).assert_exit(78).hint(),
         "mqctl recover prodmq --strategy replace"
     );
-    assert_snapshot!(world.run(&[replace, &["--yes"]].concat()).output(), @"
+    assert_snapshot!(world.run(&[replace, &["--yes"]].concat()).output(), @r"
     $ mqctl recover prodmq --strategy replace --powered-off --yes   [exit 64]
     test / rabbitmq / prodmq     Recovery: replace prodmq-1, prodmq-2
 
       ·  Save the definitions        to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       !  Replace prodmq-1, prodmq-2  DESTRUCTIVE: loses whatever only they had
-           mqctl couldn't check whether prodmq-1 kept running after the recovery; its PVC is deleted
-           mqctl couldn't check whether prodmq-2 kept running after the recovery; its PVC is deleted
       !  Delete PVC data-prodmq-1    DESTRUCTIVE
       !  Delete PVC data-prodmq-2    DESTRUCTIVE
       ~  Open the fence              so that the new brokers can join
       ~  Start prodmq-1, prodmq-2    with empty volumes
       ~  Restore queue members       for quorum queues, streams and the stream coordinator
 
-    Use -v to see all 15 steps.
+    mqctl couldn't check whether prodmq-1 kept running after the recovery; its PVC is deleted
+    mqctl couldn't check whether prodmq-2 kept running after the recovery; its PVC is deleted
 
     error: this deletes data and needs confirmation, but mqctl is not running interactively; nothing was changed
     hint: review the plan with --dry-run, then confirm with --confirm prodmq

@@ -21,7 +21,7 @@ fn helper_pods_need_consent() {
     let world = first_broker_waiting();
     let run = world.run(&COLLECT_EVIDENCE[..3]).assert_exit(3);
     assert_eq!(run.changing_verbs(), ["apply"], "only the evidence is saved: {run}");
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl recover prodmq --evidence-only   [exit 3]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 1 of 3 brokers read
 
@@ -36,7 +36,7 @@ fn helper_pods_need_consent() {
       all at once   unknown until every volume has been read
       not read      prodmq-1: not created yet; pass --yes to read its volume with a helper pod
       not read      prodmq-2: not created yet; pass --yes to read its volume with a helper pod
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     ");
     let world = first_broker_waiting();
     let run = world.run(&["recover", "prodmq", "--strategy", "auto"]).assert_exit(64);

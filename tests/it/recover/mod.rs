@@ -49,14 +49,12 @@ fn starts_the_newest_brokers_first_after_a_tie() {
     Recovery strategies
       1   start prodmq-1 and prodmq-2 first, then the others   loses nothing stored on prodmq-1   about 60 s   recommended
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: start the newest broker first
 
       ~  Hold back prodmq-0  at the start gate (ConfigMap prodmq-hold)
       ~  Unblock prodmq-1    loads its own metadata instead of waiting for its peers; no restart
       ·  Wait for 3 brokers  up to 10m
-
-    Use -v to see all 10 steps.
 
        0.0s Held back prodmq-0
        0.0s prodmq-1 waiting for tables from peers (retries left: 9)
@@ -86,13 +84,11 @@ fn recreates_an_ordered_statefulset_as_parallel() {
     Recovery strategies
       1   start all brokers together   loses nothing   about 30 s   recommended
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: start all brokers together
 
       ~  Recreate StatefulSet prodmq  as Parallel, so that all pods start together
       ·  Wait for 3 brokers           up to 10m
-
-    Use -v to see all 6 steps.
 
        0.0s Recreated StatefulSet prodmq
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
@@ -113,13 +109,11 @@ fn resolves_a_khepri_deadlock() {
     Recovery strategies
       1   start all brokers together   loses nothing   about 30 s   recommended
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: start all brokers together
 
       ~  Recreate StatefulSet prodmq  as Parallel, so that all pods start together
       ·  Wait for 3 brokers           up to 10m
-
-    Use -v to see all 6 steps.
 
        0.0s Recreated StatefulSet prodmq
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
@@ -140,15 +134,13 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
     prodmq is back up.
     (the strategies if prodmq-1 and prodmq-2 tie)
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: start the newest broker first
 
-      ~  Hold back prodmq-0           recreates StatefulSet prodmq, starting at ordinal 1
+      ~  Hold back prodmq-0           recreates StatefulSet prodmq, starting at pod prodmq-1
       ~  Unblock prodmq-1             loads its own metadata instead of waiting for its peers; no restart
       ~  Recreate StatefulSet prodmq  with all its replicas; running pods are kept
       ·  Wait for 3 brokers           up to 10m
-
-    Use -v to see all 10 steps.
 
        0.0s Held back prodmq-0
        0.0s Checked the evidence again
@@ -182,7 +174,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     Recovery strategies
       1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues on prodmq-1 and their messages, plus anything stored only there   about 90 s   recommended
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: forget prodmq-1
 
       ~  Hold back prodmq-0, prodmq-1        at the start gate (ConfigMap prodmq-hold)
@@ -195,8 +187,6 @@ fn forgets_a_lost_member_only_after_typed_consent() {
       ~  Restore queue members               for quorum queues, streams and the stream coordinator
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
-
-    Use -v to see all 16 steps.
 
     error: this deletes data and needs confirmation, but mqctl is not running interactively; nothing was changed
     hint: review the plan with --dry-run, then confirm with --confirm prodmq
@@ -223,8 +213,6 @@ fn forgets_a_lost_member_only_after_typed_consent() {
       ~  Restore queue members               for quorum queues, streams and the stream coordinator
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
-
-    Use -v to see all 16 steps.
 
        0.0s Held back prodmq-0, prodmq-1
        0.0s prodmq-2 waiting for tables from peers (retries left: 9)
@@ -310,15 +298,12 @@ fn starts_the_only_khepri_volume_alone() {
     Recovery strategies
       1   continue with prodmq-2 alone, then let prodmq-0 and prodmq-1 rejoin   classic queues on prodmq-0, prodmq-1 come back empty; anything stored only there is lost   about 90 s   recommended
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: continue without prodmq-0, prodmq-1
 
       ~  Hold back prodmq-0, prodmq-1        at the start gate (ConfigMap prodmq-hold)
       !  Force-boot prodmq-2                 DESTRUCTIVE: may lose the newest queues and users
       !  Forget prodmq-0, prodmq-1           DESTRUCTIVE: moves all queues to the survivors
-           mqctl can't list the queues until a survivor has booted
-           Any queue that only prodmq-0, prodmq-1 had comes back empty, even a quorum queue or stream
-           The others may lack their newest messages
       ·  Wait for 3 brokers                  up to 10m
       +  Add prodmq-0 back to quorum queues
       +  Add prodmq-1 back to quorum queues
@@ -327,7 +312,9 @@ fn starts_the_only_khepri_volume_alone() {
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
 
-    Use -v to see all 15 steps.
+    mqctl can't list the queues until a survivor has booted
+    Any queue that only prodmq-0, prodmq-1 had comes back empty, even a quorum queue or stream
+    The others may lack their newest messages
 
        0.0s Held back prodmq-0, prodmq-1
        0.0s Force-booted prodmq-2

@@ -75,7 +75,7 @@ fn lists_strategies_without_a_terminal() {
     assert_snapshot!(abbreviate(&recovery_summary(&run)), @r#"
     (the strategies if prodmq-1 and prodmq-2 tie)
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     error: `--strategy` is required when running non-interactively; no broker was started or stopped
     hint: mqctl recover prodmq --strategy auto --yes
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
@@ -86,14 +86,12 @@ fn lists_strategies_without_a_terminal() {
 fn dry_run_changes_nothing() {
     let run = all_brokers_waiting().run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.stdout, @"
+    assert_snapshot!(run.stdout, @r"
     test / rabbitmq / prodmq     Recovery: start the newest broker first
 
       ~  Hold back prodmq-0  at the start gate (ConfigMap prodmq-hold)
       ~  Unblock prodmq-1    loads its own metadata instead of waiting for its peers; no restart
       ·  Wait for 3 brokers  up to 10m
-
-    Use -v to see all 10 steps.
     ");
 }
 

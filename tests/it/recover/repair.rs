@@ -76,13 +76,10 @@ fn starts_all_brokers_with_khepri() {
       ·  Wait for 3 brokers                      up to 10m
       ~  Restore the routing tables              RabbitMQ 4.3 replaced them with its own
 
-      Clients    Connections are closed when their broker stops
-      Messages   Transient messages are lost when their broker stops
+      Clients    None are connected
+      Messages   No queue holds transient messages right now
 
-    Existing risks: GRACE (use -v for details)
     warning: the brokers are going back to rabbitmq:4.0.5-management, but `image.tag` in the profile is still 4.3.8-management, so the next upgrade would repeat the one that failed
-
-    Use -v to see all 10 steps.
 
        0.0s Enabled khepri_db on prodmq-0, prodmq-1
        0.0s Stopped all brokers
@@ -117,7 +114,7 @@ fn starts_all_brokers_with_khepri() {
 fn shows_the_lost_data_and_its_location() {
     let run = refused_step().run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl recover prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     Recovery: repair the metadata
 
@@ -131,17 +128,12 @@ fn shows_the_lost_data_and_its_location() {
       Clients    None are connected
       Messages   No queue holds transient messages right now
 
-    Existing risks: GRACE (use -v for details)
     warning: the brokers are going back to rabbitmq:4.0.5-management, but `image.tag` in the profile is still 4.3.8-management, so the next upgrade would repeat the one that failed
-
-    Use -v to see all 10 steps.
     problem: prodmq-0, prodmq-1 are running without users or queues after a refused upgrade to 4.3
 
     test / rabbitmq / prodmq     Read the data on prodmq-2 using a helper pod
 
       ~  Run a helper pod  deleted afterward; no data is changed
-
-    Existing risks: GRACE (use -v for details)
 
       prodmq-0   ready
       prodmq-1   ready

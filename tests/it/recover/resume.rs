@@ -146,7 +146,7 @@ fn force_boots_a_running_container() {
       1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s   recommended
       2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 60 s
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
 
       ~  Back up the data on prodmq-0, prodmq-1, prodmq-2  to the same volumes, since it's unclear which broker is newest
@@ -156,8 +156,6 @@ fn force_boots_a_running_container() {
       ·  Wait for 3 brokers                      up to 10m
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
-
-    Use -v to see all 12 steps.
 
        0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
        0.0s Held back prodmq-0, prodmq-1
@@ -200,7 +198,7 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
         kubectl TARGET exec prodmq-2 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
     (the strategies if prodmq-1 and prodmq-2 tie, with --broker prodmq-2)
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
 
       ~  Back up the data on prodmq-0, prodmq-1, prodmq-2  to the same volumes, since it's unclear which broker is newest
@@ -210,8 +208,6 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
       ·  Wait for 3 brokers                      up to 10m
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
-
-    Use -v to see all 12 steps.
 
        0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
        0.0s Held back prodmq-0, prodmq-1
@@ -250,7 +246,7 @@ fn removes_the_force_boot_command_from_the_statefulset() {
       1   start prodmq-2 and prodmq-1 first, then the others   loses nothing stored on prodmq-2              about 60 s    recommended
       2   force-boot prodmq-2, then start the others           loses anything stored only on other brokers   about 150 s
 
-       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence
+       0.0s Saved the evidence in ConfigMap prodmq-mqctl-evidence: what each volume shows
     test / rabbitmq / prodmq     Recovery: force-boot prodmq-2
 
       ~  Back up the data on prodmq-0, prodmq-1, prodmq-2  to the same volumes, since it's unclear which broker is newest
@@ -261,8 +257,6 @@ fn removes_the_force_boot_command_from_the_statefulset() {
       ·  Wait for 3 brokers                      up to 10m
 
     warning: no broker can export the definitions first; there are no backups in ~/home/.local/state/mqctl/prodmq
-
-    Use -v to see all 14 steps.
 
        0.0s Backed up the data on prodmq-0, prodmq-1, prodmq-2
        0.0s Held back prodmq-0, prodmq-1

@@ -299,7 +299,7 @@ fn starts_an_empty_member_with_the_others_without_a_start_gate() {
     let first = without_gate("prodmq-0");
     assert!(
         first.stderr.contains("Held back prodmq-0")
-            && first.to_string().contains("starting at ordinal 1"),
+            && first.to_string().contains("starting at pod prodmq-1"),
         "{first}"
     );
 }

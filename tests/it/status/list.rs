@@ -60,12 +60,12 @@ fn lists_all_releases() {
     world.object("statefulset.e", &other);
     let run = world.run(&["list"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl list   [exit 0]
     test / all namespaces
     namespace   release   chart             version   ready     health      managed
     rabbitmq    prodmq    rabbitmq-16.0.1   4.3.8     2/3       unhealthy   yes
-    shop        prodmq    rabbitmq-16.0.1   4.0.5     2/3       unhealthy   after import
+    shop        prodmq    rabbitmq-16.0.1   4.0.5     2/3       unhealthy   no
     team        bus       rabbitmq-16.0.1   ?         2/3       unhealthy   no: not adopted
     team        plain     -                 ?         stopped   -           no: not Helm
 
@@ -97,11 +97,11 @@ fn lists_releases_without_a_stateful_set() {
     }
     add("PersistentVolumeClaim", "shop", "deleted", "rabbitmq");
     world.object("statefulset.a", &stateful_set("shop", "bus", "rabbitmq:4.0.5"));
-    assert_snapshot!(world.run(&["list"]).output(), @"
+    assert_snapshot!(world.run(&["list"]).output(), @r"
     $ mqctl list   [exit 0]
     test / all namespaces
     namespace   release   chart             version   ready            health      managed
-    shop        bus       rabbitmq-16.0.1   4.0.5     2/3              unhealthy   after import
+    shop        bus       rabbitmq-16.0.1   4.0.5     2/3              unhealthy   no
     rabbitmq    prodmq    -                 ?         no StatefulSet   unhealthy   yes
     shop        deleted   -                 ?         volumes only     -           no: no profile
 

@@ -57,6 +57,7 @@ fn prints_the_status_as_json() {
       "exposed": null,
       "exposedByChart": [],
       "failedReads": [],
+      "history": [],
       "kind": "Status",
       "largestQueues": [],
       "lastBackup": null,

@@ -49,16 +49,14 @@ fn without_calls(run: &Transcript) -> String {
 
 #[test]
 fn plan_explains_the_change_of_the_secret() {
-    assert_snapshot!(taken_over(&stable()).run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
+    assert_snapshot!(taken_over(&stable()).run(&["plan", "prodmq"]).assert_exit(0).stdout, @r"
     test / rabbitmq / prodmq     Upgrade: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Keep Secret prodmq        for applications, until `delete --purge`
-      ~  Upgrade the Helm release  1 object changed, 1 object removed
+      ~  Upgrade the Helm release  1 object changed
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].env[RABBITMQ_DEFAULT_PASS].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
                spec.template.spec.containers[rabbitmq].env[RABBITMQ_ERL_COOKIE].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
-           - Secret/prodmq
            livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
            The pods will restart to read the cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
       ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
@@ -68,12 +66,9 @@ fn plan_explains_the_change_of_the_secret() {
       Messages   No queue holds transient messages right now
       Rollback   None, because secrets are replaced too
 
-    Existing risks: PDB-DRAIN (use -v for details)
     forecast: potential problems and how to prevent them
       GRACE  a broker that takes more than 30 s to stop is killed and loses unconfirmed messages
              fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
-
-    Use -v to see all 8 steps.
     ");
     let run = taken_over(&bitnami())
         .run(&["plan", "prodmq", "--detailed-exitcode", "-vv"])
@@ -90,7 +85,7 @@ fn takes_ownership_of_changed_fields_for_helm_4() {
         "cluster/conflicts",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using v1: .data.x\n",
     );
-    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    let run = world.run(&["plan", "prodmq", "-v"]).assert_exit(0);
     let order =
         ["Save the definitions", "Keep Secret prodmq", "Reset 1 field", "Upgrade the Helm release"];
     let places = order.map(|step| run.stdout.find(step).unwrap_or_else(|| panic!("{step}: {run}")));
@@ -102,34 +97,28 @@ fn keeps_the_secret_of_the_chart_even_if_no_pod_uses_it() {
     let world = taken_over(&stable());
     let run = world.run(&UPGRADE).assert_exit(0);
     [PASSWORD, COOKIE].iter().for_each(|secret| assert_not_leaked(secret, &run));
-    assert_snapshot!(abbreviate(&without_calls(&run)), @"
+    assert_snapshot!(abbreviate(&without_calls(&run)), @r"
     $ mqctl upgrade prodmq --yes   [exit 0]
     prodmq is ready.
     test / rabbitmq / prodmq     Upgrade: stable rabbitmq-6.18.2 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Keep Secret prodmq        for applications, until `delete --purge`
-      ~  Upgrade the Helm release  1 object changed, 1 object removed
+      ~  Upgrade the Helm release  1 object changed
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].env[RABBITMQ_DEFAULT_PASS].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
                spec.template.spec.containers[rabbitmq].env[RABBITMQ_ERL_COOKIE].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
-           - Secret/prodmq
            livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
            The pods will restart to read the cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
       ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 
       Restarts   3 brokers, one at a time
-      Queues     Classic queues are unavailable while their broker restarts
-      Clients    Connections are closed when their broker stops
-      Messages   Transient messages are lost when their broker stops
+      Clients    None are connected
+      Messages   No queue holds transient messages right now
       Rollback   None, because secrets are replaced too
 
-    Existing risks: PDB-DRAIN (use -v for details)
     forecast: potential problems and how to prevent them
       GRACE  a broker that takes more than 30 s to stop is killed and loses unconfirmed messages
              fix: use a chart that sets terminationGracePeriodSeconds to 120 or more
-
-    Use -v to see all 8 steps.
 
        0.0s Kept Secret prodmq
        0.0s Upgraded the Helm release

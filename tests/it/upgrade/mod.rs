@@ -38,11 +38,9 @@ use crate::harness::world::{PROFILE, World};
 fn plan_explains_changes_of_objects_and_pods() {
     let run = wanting_more_memory().run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
     run.assert_unchanged();
-    assert_snapshot!(run.stdout, @"
+    assert_snapshot!(run.stdout, @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ~  Test the change           on a trial broker
-      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  2 objects changed
            ~ ConfigMap/prodmq-config
                data.90-configuration.conf: - heartbeat = 60
@@ -57,8 +55,6 @@ fn plan_explains_changes_of_objects_and_pods() {
       Clients    None are connected
       Messages   No message loss is expected
       Rollback   Automatic if a broker fails, or serves worse than before
-
-    Use -v to see all 8 steps.
     ");
 }
 
@@ -83,11 +79,9 @@ fn a_failed_export_only_stops_a_change_that_cannot_be_undone() {
 fn saves_definitions_before_running_helm() {
     let world = wanting_more_memory();
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert_snapshot!(abbreviate(&run.stderr), @"
+    assert_snapshot!(abbreviate(&run.stderr), @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ~  Test the change           on a trial broker
-      ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Upgrade the Helm release  2 objects changed
            ~ ConfigMap/prodmq-config
                data.90-configuration.conf: - heartbeat = 60
@@ -99,14 +93,10 @@ fn saves_definitions_before_running_helm() {
       ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 
       Restarts   3 brokers, one at a time
-      Queues     Classic queues are unavailable while their broker restarts
-      Clients    Connections are closed when their broker stops
-      Messages   Transient messages are lost when their broker stops
+      Clients    None are connected
+      Messages   No message loss is expected
       Rollback   Automatic if a broker fails, or serves worse than before
 
-    Use -v to see all 8 steps.
-
-       0.0s A trial broker started with the change
        0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s Upgraded the Helm release
        0.0s 3 brokers are ready
@@ -148,12 +138,12 @@ fn reverts_changes_of_other_programs() {
         "cluster/conflicts",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
     );
-    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @"
-    ~  Test the change           on a trial broker
-    ·  Save the definitions      to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @r"
     ~  Reset 1 field             reverts changes made outside Helm
          .spec.replicas  (changed by kubectl-patch)
     ~  Upgrade the Helm release  2 objects changed
+         ~ ConfigMap/prodmq-config
+             data.90-configuration.conf: - heartbeat = 60
     ");
     let run = world.run(&UPGRADE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["patch", "apply", "upgrade", "patch"], "{run}");

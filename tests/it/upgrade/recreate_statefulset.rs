@@ -123,7 +123,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
     };
     let policy = plan(at_once());
     policy.assert_unchanged();
-    assert_snapshot!(policy.stdout, @"
+    assert_snapshot!(policy.stdout, @r"
     test / rabbitmq / prodmq     Upgrade: bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
       -  Delete StatefulSet prodmq  Helm will recreate it; pods and volumes are kept
@@ -138,8 +138,6 @@ fn plan_explains_the_effect_of_each_immutable_field() {
            resources.requests.cpu: 250m
            resources.requests.ephemeral-storage: 50Mi
            resources.requests.memory: 1Gi
-
-    Use -v to see all 5 steps.
     ");
     let size = plan(wanting_larger_volumes());
     size.assert_unchanged();
@@ -152,8 +150,6 @@ fn plan_explains_the_effect_of_each_immutable_field() {
       ~  Upgrade the Helm release   1 object changed
            ~ StatefulSet/prodmq
                spec.volumeClaimTemplates[data].spec.resources.requests.storage: 8Gi -> 16Gi
-
-    Use -v to see all 6 steps.
     ");
 }
 
@@ -173,7 +169,7 @@ fn expands_volumes_before_recreating_the_statefulset() {
     let pods = || PODS.map(|pod| std::fs::read(world.path(&format!("cluster/pod.{pod}"))).unwrap());
     let before = pods();
     let run = world.run(&RECREATE).assert_exit(0);
-    assert_snapshot!(abbreviate(&run.stderr), @"
+    assert_snapshot!(abbreviate(&run.stderr), @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 16Gi each
 
       ~  Expand 3 volumes           8Gi -> 16Gi: data-prodmq-0, data-prodmq-1, data-prodmq-2; clients are not affected
@@ -182,8 +178,6 @@ fn expands_volumes_before_recreating_the_statefulset() {
       ~  Upgrade the Helm release   1 object changed
            ~ StatefulSet/prodmq
                spec.volumeClaimTemplates[data].spec.resources.requests.storage: 8Gi -> 16Gi
-
-    Use -v to see all 6 steps.
 
        0.0s Requested 16Gi for data-prodmq-0, data-prodmq-1, data-prodmq-2
        0.0s Deleted StatefulSet prodmq, but kept its pods

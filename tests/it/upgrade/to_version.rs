@@ -73,10 +73,9 @@ fn writes_the_version_to_a_profile_that_inherits_everything() {
 fn shows_all_steps_from_3_10_as_one_plan() {
     let world = with_next_image("3.10.8", "3.11.28");
     let run = upgrade(&world, "4.3", &["--dry-run"]).assert_exit(0);
-    assert_snapshot!(run.stdout, @"
+    assert_snapshot!(run.stdout, @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
-      ~  Test the change                        on a trial broker
       ~  Update profiles/prodmq.yaml            version: 4.3.8
       ·  Save the definitions                   to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Write Secret prodmq-mqctl-credentials  records the image tag 3.11.28-management; cookie and password unchanged
@@ -109,12 +108,9 @@ fn shows_all_steps_from_3_10_as_one_plan() {
         clients that count retries by republishing the `x-death` header
         advanced.config, the HTTP API, and the content of AMQP 1.0 frames
 
-    Existing risks: STALE-START (use -v for details)
     warning: RabbitMQ does not support downgrades, so these volumes cannot go back to 3.10.8-management
     warning: this can't be undone without a backup, so create one first:
              mqctl backup create prodmq --repository backups
-
-    Use -v to see all 21 steps.
     ");
     assert_eq!(
         (run.changing_verbs(), version_line(&world).as_str()),

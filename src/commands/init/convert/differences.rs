@@ -40,7 +40,7 @@ impl RenderComparison {
             let detail = "the profile renders the same objects, except for the differences below";
             Step::reads(Verb::COMPARE, object, detail)
                 .listed()
-                .done(format!("All differences from {original} are deliberate"))
+                .done(format!("All differences from {original} have a known reason"))
         } else {
             return Step::reads(Verb::COMPARE, object, "the profile renders the same objects")
                 .listed()
@@ -48,7 +48,9 @@ impl RenderComparison {
         };
 
         let mut diff = Page::new();
-        for (label, all) in [("deliberate", &self.deliberate), ("UNEXPLAINED", &self.unexplained)] {
+        for (label, all) in
+            [("changed by mqctl", &self.deliberate), ("UNEXPLAINED", &self.unexplained)]
+        {
             for differences in all {
                 diff.append(format!("{label}: {}", differences.reason));
                 let objects = differences.objects.iter().flat_map(object_changes::object_lines);

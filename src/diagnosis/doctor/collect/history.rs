@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::chart;
 use crate::diagnosis::doctor::snapshot::last_change::{ChangeHistory, LastChange, ManualEdits};
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::helm::manifest_diff::{FieldChange, ManifestDiff, changed_fields};
@@ -136,6 +137,16 @@ fn in_helm(tools: &Tools, snapshot: &Snapshot, redactor: &mut Redactor) -> Optio
     let secrets = tools.read(&record_secrets::list(&snapshot.target)).visible();
     let mut records: Vec<ReleaseRecord> = secrets.iter().filter_map(ReleaseRecord::read).collect();
     records.sort_by_key(ReleaseRecord::revision);
+
+    // A recovery's force boot is only a passing revision, not a change that anyone made.
+    if let Ok(key) = snapshot.profile.force_boot_key() {
+        let is_forced = |record: &ReleaseRecord| {
+            chart::find(&record.values(), &key) == Some(&Value::Bool(true))
+        };
+        if !records.last().is_some_and(is_forced) {
+            records.retain(|record| !is_forced(record));
+        }
+    }
     let [.., previous, new] = &records[..] else { return None };
 
     // Everything since the last revision that worked counts as one change.

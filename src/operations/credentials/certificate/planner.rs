@@ -133,36 +133,29 @@ fn generate(release: &Release, state: &ClusterState) -> Result<Step, Failure> {
     let secret = tls::generated_secret(&target.release);
     let authority = Authority::of(profile);
 
-    let detail =
-        format!("new certificate, valid for 2 years and signed by Secret {}", authority.secret);
+    let detail = "a new certificate, valid for 2 years";
     let mut step = Step::changes(Verb::WRITE, format!("Secret {secret}"), detail);
 
     if state.tls_secret(&authority.secret).is_none() {
         if state.tls_secret(&secret).is_some() {
             return Err(lost_authority(target, &authority, &secret));
         }
-        step = step.notes(describe_creation(&authority)).action(CreateAuthority(authority.clone()));
+        step = describe_creation(step, &authority).action(CreateAuthority(authority.clone()));
     }
     Ok(step.action(IssueCertificate { secret, authority, names: profile.generated_names() }))
 }
 
-fn describe_creation(authority: &Authority) -> Vec<String> {
-    let mut notes = vec![
-        format!(
-            "Secret {} will be created outside the release, with a CA valid for 20 years",
-            authority.secret
-        ),
-        "Its key can sign for any host, so only these brokers' clients should trust ca.crt"
-            .to_owned(),
-    ];
+fn describe_creation(step: Step, authority: &Authority) -> Step {
+    let mut notes = vec![format!("+ a CA in Secret {}, outside the release", authority.secret)];
     if let Some(copy) = &authority.copy {
-        notes.push(format!(
-            "The CA in {} will be reused if it exists; otherwise a new one will be saved there \
-             (but not in CI)",
-            copy.display()
-        ));
+        notes.push(format!("  reused from {}, or saved there (not in CI)", copy.display()));
     }
-    notes
+    let mut step = step.notes(notes);
+
+    let caution = "  its key can sign for any host for 20 years, so only these brokers' clients \
+                   should trust it";
+    step.detailed_notes = Some([step.notes.clone(), vec![caution.into()]].concat());
+    step
 }
 
 /// The error for when the certificate in `secret` exists but its CA doesn't.
