@@ -27,7 +27,7 @@ pub struct InspectArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(id = "profile_name", value_name = "NAME")]
     pub name: Option<String>,
-    /// Chart to show: builtin, REPO/CHART, oci://HOST/CHART or a path
+    /// Chart to show: builtin, REPO/CHART, an OCI reference or a path
     #[arg(long, value_name = "CHART", conflicts_with = "profile_name")]
     pub chart: Option<String>,
     /// Version of a remote chart

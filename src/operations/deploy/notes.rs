@@ -74,7 +74,8 @@ fn standing_risks(change: &ReleaseChange<'_>) -> Vec<ErrorCode> {
 fn is_reapplied(change: &ReleaseChange<'_>) -> bool {
     let secret = &change.state.secret_annotations;
     let is_recorded = secret.profile.as_ref().is_some_and(|it| !it.is_empty());
-    is_recorded && secret.booted.is_some() && profile_changes::of(change).is_empty()
+    let has_run = change.opt_ins.replaces_release || (is_recorded && secret.booted.is_some());
+    has_run && profile_changes::of(change).is_empty()
 }
 
 /// Whether a step in the plan fixes this difference.

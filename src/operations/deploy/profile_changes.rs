@@ -153,13 +153,13 @@ pub(super) fn ports(change: &ReleaseChange<'_>) -> Vec<Text> {
         let ports = broker_container(set, release)["ports"].as_array().into_iter().flatten();
         ports.filter_map(|port| port["containerPort"].as_u64()).collect::<BTreeSet<_>>()
     });
-    let line = |style: Style, sign: char, ports: Vec<&u64>| {
+    let describe = |style: Style, sign: char, ports: Vec<&u64>| {
         let noun = if ports.len() == 1 { "port" } else { "ports" };
         let numbers: Vec<String> = ports.iter().map(ToString::to_string).collect();
         (!ports.is_empty()).then(|| style.text(format!("{sign} {noun} {}", numbers.join(", "))))
     };
-    let opened = line(Style::Added, '+', new.difference(&old).collect());
-    let closed = line(Style::Removed, '-', old.difference(&new).collect());
+    let opened = describe(Style::Added, '+', new.difference(&old).collect());
+    let closed = describe(Style::Removed, '-', old.difference(&new).collect());
     opened.into_iter().chain(closed).collect()
 }
 

@@ -84,8 +84,7 @@ fn with_flux(world: &World) {
     world.become_cluster_admin();
     let mut profile = world.profile.clone();
     profile["replicas"] = 2.into();
-    std::fs::write(world.work().join("profiles/mq.yaml"), profile.to_string())
-        .expect("the profile");
+    fs::write(world.work().join("profiles/mq.yaml"), profile.to_string()).expect("the profile");
     let scale = ["upgrade", NAME, "--yes"];
     run_as_admin(world, first_hint(&refused(world.mqctl(&scale))));
     let scaled = world.mqctl(&scale).expect(0);

@@ -170,6 +170,7 @@ fn the_plan_for_the_edit_in_the_readme_fits_with_its_question() {
       +  resources.limits.memory   2Gi
       ~  tls.generate              false -> true
 
+      ~  Test the change                on a trial broker
       ~  Write Secret prodmq-mqctl-tls  a new certificate, valid for 2 years
            + a CA in Secret prodmq-mqctl-ca, outside the release
              reused from profiles/prodmq.ca.secrets.yaml, or saved there (not in CI)

@@ -218,6 +218,7 @@ fn tls_between_brokers_needs_a_full_shutdown() {
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
+      ~  Test the change           on a trial broker
       ~  Stop prodmq-2
       ~  Stop prodmq-1
       ~  Stop prodmq-0             last, so that it has the newest metadata

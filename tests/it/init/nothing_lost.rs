@@ -251,10 +251,10 @@ fn lists_each_deliberate_difference_under_its_reason() {
 
     let run = world.run(&INIT).assert_exit(0);
     let parts = [
-        "changed by mqctl: the pods read the Erlang cookie and password from Secret \
+        "expected: the pods read the Erlang cookie and password from Secret \
          prodmq-mqctl-credentials",
         "secretKeyRef.name: prodmq -> prodmq-mqctl-credentials",
-        "changed by mqctl: mqctl sets `resources`",
+        "expected: mqctl sets `resources`",
         "containers[rabbitmq].resources: +",
     ];
     let places = parts.map(|part| run.stderr.find(part).unwrap_or_else(|| panic!("{part}: {run}")));

@@ -6,7 +6,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::fixtures::assertions::imported_definitions;
-use crate::fixtures::charts::rendered_revision;
+use crate::fixtures::charts::{external_release, rendered_revision, use_external_chart};
 use crate::fixtures::queues::counted_queue;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
@@ -55,6 +55,20 @@ fn down() -> World {
 fn save_backup(world: &World, name: &str, queue: &str) {
     fs::create_dir_all(world.path(BACKUPS)).unwrap();
     world.write(&format!("{BACKUPS}/{name}.json"), &with_queue(queue).to_string());
+}
+
+#[test]
+fn does_not_bury_the_loss_under_risks_that_the_release_already_has() {
+    let world = running();
+    use_external_chart(&world, "bitnami", "");
+    world.object("release", &external_release("16.0.16"));
+    world.object("next", &rendered_revision("bitnami"));
+    // The fake objects don't have Helm's labels, so hide them from the ownership check.
+    let nothing = r#"{"items":[]}"#;
+    world.respond_after("helm upgrade *", "kubectl * get --ignore-not-found *", 0, nothing, "");
+
+    let plan = world.run(&PLAN).assert_exit(0);
+    assert!(!plan.stdout.contains("KHEPRI-LEADER"), "{plan}");
 }
 
 /// Returns the name of the queue that the run imported.

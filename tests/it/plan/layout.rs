@@ -28,6 +28,7 @@ fn diff_adds_the_objects_and_no_steps() {
 
       ~  resources.limits.memory   512Mi -> 2Gi
 
+      ~  Test the change           on a trial broker
       ~  Upgrade the Helm release  1 object changed
            ~ StatefulSet/prodmq
                spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 2Gi
@@ -98,6 +99,7 @@ fn a_named_entry_of_a_list_shows_only_its_changed_field() {
 
       ~  values.extraEnv.TZ.value   UTC -> CET
 
+      ~  Test the change           on a trial broker
       ~  Upgrade the Helm release  1 object changed
       ~  Roll out the change       prodmq-2, prodmq-1, prodmq-0: each must serve as well as before
 

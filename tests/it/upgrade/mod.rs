@@ -41,6 +41,7 @@ fn plan_explains_changes_of_objects_and_pods() {
     assert_snapshot!(run.stdout, @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
+      ~  Test the change           on a trial broker
       ~  Upgrade the Helm release  2 objects changed
            ~ ConfigMap/prodmq-config
                data.90-configuration.conf: - heartbeat = 60
@@ -82,6 +83,7 @@ fn saves_definitions_before_running_helm() {
     assert_snapshot!(abbreviate(&run.stderr), @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
+      ~  Test the change           on a trial broker
       ~  Upgrade the Helm release  2 objects changed
            ~ ConfigMap/prodmq-config
                data.90-configuration.conf: - heartbeat = 60
@@ -97,6 +99,7 @@ fn saves_definitions_before_running_helm() {
       Messages   No message loss is expected
       Rollback   Automatic if a broker fails, or serves worse than before
 
+       0.0s A trial broker started with the change
        0.0s Saved the definitions to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s Upgraded the Helm release
        0.0s 3 brokers are ready
@@ -139,11 +142,11 @@ fn reverts_changes_of_other_programs() {
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
     );
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @r"
+    ~  Test the change           on a trial broker
     ~  Reset 1 field             reverts changes made outside Helm
          .spec.replicas  (changed by kubectl-patch)
     ~  Upgrade the Helm release  2 objects changed
          ~ ConfigMap/prodmq-config
-             data.90-configuration.conf: - heartbeat = 60
     ");
     let run = world.run(&UPGRADE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["patch", "apply", "upgrade", "patch"], "{run}");

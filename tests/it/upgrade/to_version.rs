@@ -76,6 +76,7 @@ fn shows_all_steps_from_3_10_as_one_plan() {
     assert_snapshot!(run.stdout, @r"
     test / rabbitmq / prodmq     Upgrade: builtin 1.1.0 · RabbitMQ 4.3.8-management · 3 brokers · 8Gi each
 
+      ~  Test the change                        on a trial broker
       ~  Update profiles/prodmq.yaml            version: 4.3.8
       ·  Save the definitions                   to ~/home/.local/state/mqctl/prodmq/DATE.json (messages aren't included)
       ~  Write Secret prodmq-mqctl-credentials  records the image tag 3.11.28-management; cookie and password unchanged

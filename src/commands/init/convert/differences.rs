@@ -48,9 +48,7 @@ impl RenderComparison {
         };
 
         let mut diff = Page::new();
-        for (label, all) in
-            [("changed by mqctl", &self.deliberate), ("UNEXPLAINED", &self.unexplained)]
-        {
+        for (label, all) in [("expected", &self.deliberate), ("UNEXPLAINED", &self.unexplained)] {
             for differences in all {
                 diff.append(format!("{label}: {}", differences.reason));
                 let objects = differences.objects.iter().flat_map(object_changes::object_lines);

@@ -31,7 +31,6 @@ mod verdict;
 pub(crate) fn step(change: &ReleaseChange<'_>, issues_certificate: bool) -> Option<Step> {
     let step = Step::changes(Verb::TEST, "the change", "on a trial broker")
         .id(StepId::TRIAL)
-        .internal()
         .done("A trial broker started with the change")
         .action(prepare(change, issues_certificate)?);
     Some(step)
