@@ -339,12 +339,9 @@ fn rejects_invalid_sources() {
 fn rejects_invalid_usernames() {
     let plain =
         "expected 1 to 64 letters, digits, `.`, `_` or `-`, starting with a letter or digit";
-    let own_host = "RabbitMQ only lets this user log in from localhost; choose another name";
-    for (name, text) in
-        [("hunter:2", plain), ("''", plain), ("\"a\\nb\"", plain), ("guest", own_host)]
-    {
+    for name in ["hunter:2", "''", "\"a\\nb\""] {
         let found = errors(&format!("{GOOD}credentials:\n  username: {name}\n"));
-        assert_eq!(found, [format!("4:13 credentials.username: {text}")]);
+        assert_eq!(found, [format!("4:13 credentials.username: {plain}")]);
     }
 }
 

@@ -301,10 +301,7 @@ a.password = {{ required "set 'a'" .Values.a }}
 b.password = {{ include "b" (dict "key" .Values.b) }}
 "#;
         let file = r#"{"users": [{"name": "a", "password": "{{ .Values.auth.password }}"}]}"#;
-        assert_eq!(
-            names(&json!({"conf": template, "extraSecrets": {"load": {"file": file}}})),
-            [""; 0]
-        );
+        assert_eq!(names(&json!({"conf": template, "definitions": file})), [""; 0]);
 
         for literal in
             ["canary", "{{ .Values.c | default \"canary\" }}", "{{ \"canary\" | quote }}"]

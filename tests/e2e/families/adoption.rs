@@ -58,7 +58,7 @@ pub(crate) fn printed(ran: &RunResult, words: &str) -> String {
     let output = ran.everything();
     let line = output.lines().find(|line| line.contains("mqctl ") && line.contains(words));
     let line = line.unwrap_or_else(|| panic!("no `{words}`: {}", ran.summary()));
-    line.trim().trim_start_matches("Next: ").to_owned()
+    line.trim().trim_start_matches("Next: ").trim_start_matches("hint: ").to_owned()
 }
 
 pub(crate) fn paste(world: &World, line: &str) -> RunResult {

@@ -26,7 +26,7 @@ fn adoption(world: &World, tool: Tool) {
     let chart = Family::Bitnami.chart(world);
     let init = format!("mqctl init mq -n {} --chart {chart} -f app.json", world.namespace.0);
     let wrapped = paste(world, &init).expect(65);
-    paste(world, printed(&wrapped, " init ").trim_start_matches("hint: ")).expect(0);
+    paste(world, &printed(&wrapped, " init ")).expect(0);
 
     let adopt = ["install", NAME, "--adopt-objects", "--yes"];
     let refusal = refused(world.mqctl(&adopt));
