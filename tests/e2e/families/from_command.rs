@@ -38,6 +38,8 @@ fn same_values_as_helm(world: &mut World) {
                  list: [{a: 1}, {b: 2}]\n  gone: 1\n  order: first\n";
     let second = "demo: {gone: null, order: second, copy: {added: 2}}\n";
     for (file, text) in [("first.yaml", first), ("second.yaml", second)] {
+        // `init` refuses a file that has nothing for the chart.
+        let text = format!("{text}replicaCount: 1\n");
         std::fs::write(world.work().join(file), text).expect("the values");
     }
 
