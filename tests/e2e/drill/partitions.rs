@@ -36,14 +36,20 @@ pub(super) fn tests() -> Vec<Test> {
     setups.map(test).into()
 }
 
-fn old_brokers_return(release: &Release) {
+/// The survivor must not be on a node that gets silenced.
+pub(super) fn is_possible(world: &World) -> bool {
+    let node_of = |pod: &str| world.namespace.object("pod", pod)["spec"]["nodeName"].take();
+    LOST.iter().all(|pod| node_of(pod) != node_of("mq-0"))
+}
+
+pub(super) fn old_brokers_return(release: &Release) {
     let Release { world, ledger, .. } = release;
     let survivor = ledger.avoiding(&LOST);
     ledger.write_through("mq-0");
 
     let old_address = address_of(world, "mq-1");
     let nodes = LOST.map(|pod| SilentNode::still_running(world, pod));
-    cut_off(world, "mq-0");
+    let partition = Partition::around(world, "mq-0");
     let is_not_ready = "--for=condition=Ready=false";
     world.namespace.kubectl(&["wait", "pod/mq-1", "pod/mq-2", is_not_ready, "--timeout=3m"]);
 
@@ -61,7 +67,7 @@ fn old_brokers_return(release: &Release) {
     }
     ledger.write_to_another_cluster(&old_address);
 
-    heal(world);
+    drop(partition);
     let assert_serves_alone = || {
         survivor.write_through("mq-0");
         assert_eq!(eval(world, "mq-0", "nodes().").trim(), "[]", "an old broker is back");
@@ -115,4 +121,20 @@ fn restart_survivor(world: &World, stop: fn(&World, &[&str])) {
         let (id, is_ready) = container();
         is_ready && id != old
     });
+}
+
+/// Heals when it's dropped, even after a failure, because later pods may get the same addresses.
+struct Partition<'a>(&'a World);
+
+impl<'a> Partition<'a> {
+    fn around(world: &'a World, pod: &str) -> Self {
+        cut_off(world, pod);
+        Self(world)
+    }
+}
+
+impl Drop for Partition<'_> {
+    fn drop(&mut self) {
+        heal(self.0);
+    }
 }

@@ -5,7 +5,7 @@ mod drift;
 mod guards;
 mod harmful_edits;
 mod khepri_migration;
-mod other_revisions;
+pub(crate) mod other_revisions;
 mod pacing;
 mod references;
 mod repairs;

@@ -76,24 +76,30 @@ fn keep_a_hotfix(world: &mut World) {
 
     world.set_field("/values/service", json!({"annotations": {"team": "ops", "tier": "one"}}));
     world.mqctl(&UPGRADE).expect(0);
-    assert_eq!(service(world)["metadata"]["annotations"]["team"], "ops");
+    assert_eq!(service_annotation(world, "team"), "ops");
 }
 
-/// Helm changes the Service, and then fails on the StatefulSet.
-fn fail_halfway(world: &mut World) {
+/// Helm adds the annotation `stray` to the Service, and then fails on the StatefulSet. Returns
+/// `doctor`'s finding.
+pub(crate) fn fail_revision(world: &World) -> Value {
     let size = if world.profile["chart"].is_object() { "persistence.size" } else { "storage.size" };
     helm_upgrade(world, &format!("service.annotations.stray=yes,{size}=2Gi")).expect(1);
-    assert_eq!(service(world)["metadata"]["annotations"]["stray"], "yes");
+    assert_eq!(service_annotation(world, "stray"), "yes");
 
     let report = world.mqctl(&DOCTOR).json();
     let failed = problems(&report).into_iter().find(|it| it["code"] == "HELM-FAILED");
-    assert!(failed.is_some_and(|it| it.to_string().contains("StatefulSet")), "{report:#}");
+    let failed = failed.filter(|it| it.to_string().contains("StatefulSet"));
+    failed.unwrap_or_else(|| panic!("{report:#}")).clone()
+}
+
+fn fail_halfway(world: &mut World) {
+    fail_revision(world);
 
     world.set_field("/storage/size", json!("2Gi"));
     println!("{}", world.mqctl(&UPGRADE).expect(0).everything());
     let claim = world.namespace.object("persistentvolumeclaim", &world.claim(0));
     assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "2Gi");
-    assert_eq!(service(world)["metadata"]["annotations"]["stray"], Value::Null);
+    assert_eq!(service_annotation(world, "stray"), Value::Null);
 }
 
 fn during_a_pause(world: &mut World) {
@@ -111,7 +117,7 @@ fn during_a_pause(world: &mut World) {
     drain(world, &password);
 }
 
-fn helm_upgrade(world: &World, values: &str) -> RunResult {
+pub(crate) fn helm_upgrade(world: &World, values: &str) -> RunResult {
     let chart = world.profile["chart"]["ref"].as_str().map(str::to_owned);
     let chart = chart.unwrap_or_else(|| world.chart().display().to_string());
     world.helm(&["upgrade", NAME, &chart, "--reuse-values", "--set-string", values])
@@ -119,4 +125,8 @@ fn helm_upgrade(world: &World, values: &str) -> RunResult {
 
 fn service(world: &World) -> Value {
     world.namespace.object("service", NAME)
+}
+
+pub(crate) fn service_annotation(world: &World, key: &str) -> Value {
+    service(world)["metadata"]["annotations"][key].clone()
 }
