@@ -5,7 +5,7 @@ use std::sync::Once;
 use serde_json::{Value, json};
 
 use crate::harness::environment::{
-    BITNAMI_IMAGE, MNESIA, OLD, add_images, image, public_charts, version,
+    BITNAMI_IMAGE, KHEPRI, MNESIA, OLD, add_images, image, public_charts, version,
 };
 use crate::harness::world::{NAME, World, merge};
 
@@ -71,6 +71,13 @@ impl Family {
 
     /// Sets the chart, image and values in the profile.
     pub(crate) fn set_chart(self, world: &mut World) {
+        // Bitnami's images ended before this version, so only the look-alike can run it.
+        if self == Self::Bitnami && world.has_version(KHEPRI) {
+            world.set_field("/chart", json!({"ref": self.look_alike()}));
+            world.set_field("/values", self.look_alike_values());
+            return;
+        }
+
         let chart = json!({"ref": self.chart(world)});
         let (repository, tag) = self.image(world.profile["image"]["tag"].as_str().expect("a tag"));
         if tag == BITNAMI_IMAGE {
