@@ -27,8 +27,10 @@ fn measure(world: &mut World) {
         .expect(0);
     let reference = began.elapsed().as_secs_f64();
 
+    // Undoing Helm's label would need the release name.
+    world.set_field("/values/podLabels", json!({"by": "helm", "then": "mqctl"}));
+
     // The trial broker has a figure of its own.
-    world.set_field("/values/podLabels", json!({"by": "mqctl"}));
     let seconds = time_between(world, "Saved", "3 brokers are ready", 0);
     figure("rollout of three brokers vs. `helm upgrade --wait`", 1.15, seconds, reference);
 

@@ -202,7 +202,9 @@ fn peer_joins_later(world: &mut World) {
 
     lift_quota(world);
     world.namespace.until("mq-1 has joined", BOOT, |it| ready(&it.object("pod", "mq-1")));
-    world.install();
+
+    // The test recreated the StatefulSet with kubectl, which counts as somebody else's change.
+    world.mqctl(&["install", NAME, "--confirm", NAME]).expect(0);
     for queue in ["one", "two", "three"] {
         assert_eq!(first(world).empty(queue), messages(Kind::Classic, MESSAGES));
     }

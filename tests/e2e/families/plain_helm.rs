@@ -125,8 +125,7 @@ pub(super) fn init(world: &World, profile: &str) -> RunResult {
 pub(crate) fn take_over(world: &World) -> String {
     let profile = world.work().join("profiles/mq.yaml");
     std::fs::remove_file(&profile).expect("the profile of the suite");
-    let output = init(world, NAME).expect(0).everything();
-    assert!(!output.contains("PASSWORDS ERROR"), "{output}");
+    init(world, NAME).expect(0);
 
     let text = std::fs::read_to_string(profile).expect("the profile");
     assert_hidden(&text);

@@ -52,7 +52,8 @@ fn node_port(world: &World) {
 
 /// Includes a port that another program has added. Server-side apply alone would keep it.
 fn what_is_changed_by_hand_is_taken_back(world: &World) {
-    let again = ["expose", NAME, "--type", "NodePort"];
+    // Without `--port`, the Service would keep all the ports that it has.
+    let again = ["expose", NAME, "--type", "NodePort", "--port", "amqp"];
     let nothing = world.mqctl(&again).expect(0);
     assert!(nothing.stdout.contains("nothing to change"), "{}", nothing.summary());
     let (before, port) =

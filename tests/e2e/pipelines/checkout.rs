@@ -86,6 +86,8 @@ fn delete_everything(world: &World) {
         run(world, command);
     }
 
-    assert_eq!(run(world, "ls profiles; find ~/.local -type f"), "_base.yaml\n");
+    // Other releases may depend on the profile and its secrets, so only the exports go.
+    assert_eq!(run(world, "ls profiles"), "_base.yaml\nmq.secrets.yaml\nmq.yaml\n");
+    assert_eq!(run(world, "find ~/.local -type f"), "");
     assert!(!world.namespace.names("configmaps").iter().any(|name| name.contains("mqctl")));
 }
