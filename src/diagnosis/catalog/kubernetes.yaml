@@ -3,60 +3,49 @@
 
 - cause: the API server is not responding
   code: UNREACHABLE
-  origin: pasted
   patterns:
     - Unable to connect to the server
     - '[Kk]ubernetes cluster unreachable'
     - was refused - did you specify
   fix: check your network connection and kubeconfig
-  risk: none
   source: Kubernetes documentation, Troubleshooting kubectl
   example: 'Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout'
 
 - cause: the context is not in your kubeconfig
   code: CONTEXT
-  origin: pasted
   patterns:
     - context ".*" does not exist
     - context was not found
   run: kubectl config get-contexts
-  risk: none
   source: client-go, `tools/clientcmd`
   example: 'error: context "prod" does not exist'
 
 - cause: you're missing a Kubernetes permission
   code: RIGHTS
-  origin: pasted
   patterns:
     - 'is forbidden: User .*cannot'
   fix: ask an administrator for the permission in the error message
-  risk: none
   further_reading: Kubernetes documentation, Authorization
   example: 'pods is forbidden: User "ann" cannot list resource "pods" in API group ""'
 
 - cause: the API server rejected your credentials
   code: RIGHTS
-  origin: pasted
   patterns:
     - You must be logged in to the server
   fix: log in to the cluster again
-  risk: none
   further_reading: Kubernetes documentation, Troubleshooting kubectl
   example: 'error: You must be logged in to the server (Unauthorized)'
 
 - cause: the chart's Role grants a permission that you don't have yourself
   code: RIGHTS
-  origin: pasted
   patterns:
     - is attempting to grant RBAC permissions not currently held
   fix: ask an administrator for the permissions in the error message
-  risk: none
   further_reading: operate-first/support issue 266
   example: 'roles.rbac.authorization.k8s.io "q-endpoint-reader" is forbidden: user "ann" (groups=["system:authenticated"]) is attempting to grant RBAC permissions not currently held'
 
 - cause: the namespace is being deleted
   code: NAMESPACE
-  origin: pasted
   patterns:
     - because it is being terminated
   fix: wait until it is gone, or use another namespace
@@ -66,33 +55,27 @@
 
 - cause: a resource quota rejected an object
   code: ADMISSION
-  origin: pasted
   patterns:
     - exceeded quota
     - failed quota
   fix: set or lower the resources named in the error, or ask for a larger quota
-  risk: none
   further_reading: Kubernetes documentation, Resource Quotas
   example: 'pods "q-0" is forbidden: exceeded quota: small, requested: limits.cpu=2'
 
 - cause: no OpenShift security context constraint allows the pod
   code: ADMISSION
-  origin: pasted
   patterns:
     - unable to validate against any security context constraint
   fix: remove the fields listed in the error, usually `runAsUser` and `fsGroup`
-  risk: none
   further_reading: rabbitmq/cluster-operator issues 1135, 1692
   example: 'pods "q-0" is forbidden: unable to validate against any security context constraint: [provider "anyuid": Forbidden: not usable by user or serviceaccount]'
 
 - cause: a policy rejected an object
   code: ADMISSION
-  origin: pasted
   patterns:
     - violates PodSecurity
     - admission webhook.*denied
   fix: change the field mentioned in the error
-  risk: none
   further_reading: Kubernetes documentation, Pod Security Admission
   example: 'pods "q-0" is forbidden: violates PodSecurity "restricted:latest": runAsUser=0'
 
@@ -101,7 +84,6 @@
     - another Helm operation is in progress or was interrupted
     - the first install failed
   code: HELM-PENDING
-  origin: pasted
   patterns:
     - another operation \(install/upgrade/rollback\) is in progress
     - has no deployed releases
@@ -113,27 +95,22 @@
 
 - cause: a Helm release with this name already exists
   code: RELEASE-TAKEN
-  origin: pasted
   patterns:
     - cannot re-?use a name that is still in use
   fix: upgrade that release, or choose another name
-  risk: none
   source: Helm, `pkg/action`
   example: 'Error: INSTALLATION FAILED: cannot re-use a name that is still in use'
 
 - cause: the RabbitMQ Cluster Operator's resource definition isn't installed
   code: OPERATOR
-  origin: pasted
   patterns:
     - no matches for kind \W+RabbitmqCluster
   fix: install the operator
-  risk: none
   further_reading: RabbitMQ documentation, Installing the Cluster Operator
   example: no matches for kind "RabbitmqCluster" in version "rabbitmq.com/v1beta1"
 
 - cause: the chart cannot find the existing password or Erlang cookie
   code: HELM-PASSWORDS
-  origin: pasted
   patterns:
     - PASSWORDS ERROR
   run: mqctl plan {name}
@@ -143,17 +120,14 @@
 
 - cause: the Helm release record uses a removed Kubernetes API
   code: RECORD-API
-  origin: pasted
   patterns:
     - current release manifest contains removed kubernetes api
   run: mqctl doctor {name}
-  risk: none
   source: Helm documentation, Deprecated Kubernetes APIs
   example: 'Error: UPGRADE FAILED: current release manifest contains removed kubernetes api(s) for this kubernetes version'
 
 - cause: one of the chart's objects already exists but doesn't belong to the release
   code: OWNERSHIP
-  origin: pasted
   patterns:
     - invalid ownership metadata
   run: mqctl plan {name}
@@ -163,21 +137,17 @@
 
 - cause: the change affects an immutable StatefulSet field
   code: IMMUTABLE
-  origin: pasted
   patterns:
     - updates to statefulset spec for fields other than
   run: mqctl upgrade {name} --recreate-statefulset
-  risk: none
   further_reading: helm/charts issues 6885, 7070
   example: 'spec: Forbidden: updates to statefulset spec for fields other than ''replicas'' and ''template'' are forbidden'
 
 - cause: the chart rejects non-Bitnami images
   code: IMG
-  origin: pasted
   patterns:
     - Original containers have been substituted
   fix: set `global.security.allowInsecureImages` to true in the chart values
-  risk: none
   further_reading: bitnami/charts issue 30850
   example: 'ERROR: Original containers have been substituted for unrecognized ones.'
 
@@ -186,7 +156,6 @@
     - another broker isn't ready
     - the budget never allows a disruption
   code: PDB-DRAIN
-  origin: pasted
   patterns:
     - would violate the pod's disruption budget
   run: mqctl doctor {name}
@@ -196,11 +165,9 @@
 
 - cause: the StorageClass does not exist
   code: STORAGE-CLASS
-  origin: pasted
   patterns:
     - storageclass.storage.k8s.io ".*" not found
   run: kubectl get storageclasses
-  risk: none
   further_reading: Kubernetes documentation, Storage Classes
   example: storageclass.storage.k8s.io "fast" not found
 
@@ -209,33 +176,27 @@
     - its StorageClass doesn't allow expansion
     - its claim has no StorageClass
   code: VOLUMES
-  origin: pasted
   patterns:
     - only dynamically provisioned pvc can be resized
   run: kubectl get storageclasses
-  risk: none
   source: Kubernetes, the `PersistentVolumeClaimResize` admission plugin
   example: 'persistentvolumeclaims "data-q-0" is forbidden: only dynamically provisioned pvc can be resized'
 
 - cause: no volume is available for a claim
   code: PVC-PENDING
-  origin: pasted
   patterns:
     - unbound immediate PersistentVolumeClaims
     - no persistent volumes available
   run: mqctl doctor {name}
   remark: finds a StorageClass for it
-  risk: none
   further_reading: bitnami/charts issues 2306, 4827
   example: no persistent volumes available for this claim and no storage class is set
 
 - cause: a volume claim is waiting for the provisioner {key}
   code: PVC-PENDING
-  origin: pasted
   patterns:
     - 'for a volume to be created,? either by (the )?external provisioner \\?["''](?<key>[\w./-]+)'
   fix: if the claim stays pending, check that {key} is installed and running
-  risk: none
   source: Kubernetes, the event `ExternalProvisioning`
   example: Waiting for a volume to be created either by the external provisioner 'ebs.csi.aws.com' or manually by the system administrator.
 
@@ -246,7 +207,6 @@
     - failed calling webhook "(?<key>[^"]+)"
   run: kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations
   remark: helps you find the unresponsive Service behind {key}
-  risk: none
   source: Kubernetes, `k8s.io/apiserver/pkg/util/webhook`
   example: 'Internal error occurred: failed calling webhook "policy.example.com": connect: connection refused'
 
@@ -267,7 +227,6 @@
     - serviceaccount "[^"]+" not found
   fix: reapply the release
   computed: reapply
-  risk: none
   source: Kubernetes, `plugin/pkg/admission/serviceaccount`
   example: 'error looking up service account shop/q: serviceaccount "q" not found'
 
@@ -278,7 +237,6 @@
     - Insufficient (?<resource>cpu|memory|ephemeral-storage)
   fix: lower the resource requests, or add a node
   computed: smaller-request
-  risk: none
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 Insufficient memory.'
 
@@ -301,7 +259,6 @@
   patterns:
     - didn't find available persistent volumes to bind
   fix: create a matching PersistentVolume on a node that can run the pod
-  risk: none
   source: Kubernetes, the scheduler's volume binding
   example: '0/3 nodes are available: 3 node(s) didn''t find available persistent volumes to bind.'
 
@@ -313,7 +270,6 @@
     - 'unschedulable: \}'
   run: kubectl uncordon NODE
   remark: for a node that `kubectl get nodes` shows as SchedulingDisabled
-  risk: none
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 node(s) were unschedulable.'
 
@@ -324,7 +280,6 @@
     - taint\S* \{node\.kubernetes\.io/(?<taint>not-ready|unreachable|(disk|memory|pid)-pressure|network-unavailable)
   run: kubectl describe nodes
   remark: shows which node has the {taint} condition
-  risk: none
   source: Kubernetes, `pkg/scheduler/framework/plugins`, until kubernetes/kubernetes pull request 134740
   example: '0/3 nodes are available: 3 node(s) had untolerated taint {node.kubernetes.io/disk-pressure: }.'
 
@@ -362,7 +317,6 @@
   run: kubectl get pod {pod} --output jsonpath={.spec.nodeSelector}{.spec.affinity.nodeAffinity}
   remark: shows the required node labels
   computed: label-node
-  risk: none
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 node(s) didn''t match Pod''s node affinity/selector.'
 
@@ -374,7 +328,6 @@
     - max volume count
     - free ports
   fix: add a node
-  risk: none
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 node(s) exceed max volume count.'
 
@@ -385,7 +338,6 @@
     - taint\S* \{(?<taint>[^:}= ]+)
   fix: add a toleration
   computed: toleration
-  risk: none
   source: Kubernetes, `pkg/scheduler/framework/plugins`, until kubernetes/kubernetes pull request 134740
   example: '0/3 nodes are available: 3 node(s) had untolerated taint {dedicated: database}.'
 
@@ -395,7 +347,6 @@
   patterns:
     - '(?i:persistentvolumeclaim)'
   run: kubectl get persistentvolumeclaims
-  risk: none
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: persistentvolumeclaim "data-q-0" not found.'
 
@@ -409,7 +360,6 @@
     - (?i:resourceexhausted|(not enough|insufficient|no) (free )?(space|storage)|quota|capacity)
   fix: if it's out of space, free up space in the storage backend, or delete the pending claim and use a smaller `storage.size`
   computed: edit
-  risk: none
   further_reading: kubernetes-csi/external-provisioner pull request 675; kadalu/kadalu issue 1066
   example: 'failed to provision volume with StorageClass "fast": rpc error: code = ResourceExhausted'
 
@@ -422,7 +372,6 @@
     - rate limit
   fix: host the image in your own registry, or add a pull Secret
   computed: edit
-  risk: none
   further_reading: containerd, `remotes/docker`; Kubernetes documentation, Images
   example: 'Failed to pull image "rabbitmq:4": 429 Too Many Requests'
 
@@ -434,7 +383,6 @@
     - no matching manifest
   fix: use an `image` built for the nodes' architecture
   computed: edit
-  risk: none
   source: containerd, `core/images`
   example: 'Failed to pull image "rabbitmq:4": no match for platform in manifest: not found'
 
@@ -444,7 +392,6 @@
   patterns:
     - certificate signed by unknown authority
   fix: add the registry's CA certificate to the container runtime on each node
-  risk: none
   source: Go, `crypto/x509`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": x509: certificate signed by unknown authority'
 
@@ -458,7 +405,6 @@
   patterns:
     - x509
   fix: check the registry's certificate from the node
-  risk: none
   source: Go, `crypto/x509`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": x509: certificate has expired or is not yet valid'
 
@@ -474,7 +420,6 @@
     - connection refused|no route to host|connection reset
   fix: if the nodes have no access to this registry, pull the image from a registry that the nodes can reach
   computed: other-registry
-  risk: none
   source: Go, `net` and `net/http`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": dial tcp: lookup hub.example.com: no such host'
 
@@ -486,7 +431,6 @@
     - is not present with pull policy of Never
   fix: set the pull policy to `IfNotPresent`
   computed: pull-policy
-  risk: none
   source: kubelet, `pkg/kubelet/images`
   example: 'Error: ErrImageNeverPull'
 
@@ -496,7 +440,6 @@
   patterns:
     - no space left on device
   fix: delete unused images on the node, or expand its disk
-  risk: none
   further_reading: Linux, `ENOSPC`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": write /var/lib/containerd/data: no space left on device'
 
@@ -511,7 +454,6 @@
     - '(?i:access (to the resource is )?denied|authorization failed)'
   fix: if the image is private, add a pull Secret
   computed: pull-secret
-  risk: none
   source: containerd, `remotes/docker`
   further_reading: Kubernetes documentation, Images
   example: 'Failed to pull image "rabbitmq:4": unexpected status from HEAD request to https://hub.example.com/v2/rabbitmq/manifests/4: 401 Unauthorized'
@@ -522,13 +464,11 @@
     - the registry requires a login
     - the node cannot reach the registry
   code: IMG
-  origin: pasted
   symptom: true
   patterns:
     - ImagePullBackOff|ErrImagePull|Failed to pull image
     - Back-off pulling image
   run: mqctl doctor {name}
-  risk: none
   source: kubelet, `pkg/kubelet/images`
   example: 'Failed to pull image "rabbitmq:4": not found'
 
@@ -543,7 +483,6 @@
     - 'probe (failed|errored).*([Tt]imed out|i/o timeout|[Dd]eadline ?[Ee]xceeded|Client\.Timeout)'
   fix: raise the probe's `timeoutSeconds`, or use a TCP probe on the AMQP port
   computed: longer-timeout
-  risk: none
   further_reading: RabbitMQ documentation, Monitoring, "Health Checks as Readiness Probes"
   example: 'Readiness probe failed: command timed out: "rabbitmq-diagnostics -q check_running" timed out after 1s'
 
@@ -555,7 +494,6 @@
     - 'probe failed.*(error: 401|statuscode: 401|401 Unauthorized|not_authori[sz]ed)'
   fix: use a TCP probe on the AMQP port
   computed: simpler-probe
-  risk: none
   source: seen with bitnami/rabbitmq 16.0.16
   example: 'Liveness probe failed: curl: (22) The requested URL returned error: 401'
 
@@ -570,7 +508,6 @@
     - 'probe (failed|errored).*(error|statuscode): 404'
   fix: use a TCP probe on the AMQP port
   computed: simpler-probe
-  risk: none
   further_reading: RabbitMQ documentation, Management Plugin, "Path Prefix"
   example: 'Readiness probe failed: HTTP probe failed with statuscode: 404'
 
@@ -581,7 +518,6 @@
     - 'probe (failed|errored).*(: (command )?not found|Command ''[^'']+'' not found|executable file not found)'
   fix: use a TCP probe on the AMQP port
   computed: simpler-probe
-  risk: none
   further_reading: RabbitMQ documentation, Monitoring, "Health Checks as Readiness Probes"
   example: 'Readiness probe failed: sh: 1: curl: not found'
 
@@ -592,7 +528,6 @@
     - image will run as root|image has non-numeric user
   fix: set a numeric `runAsUser`
   computed: numeric-user
-  risk: none
   source: kubelet, `pkg/kubelet/kuberuntime`
   example: container has runAsNonRoot and image will run as root
 
@@ -603,7 +538,6 @@
     - secret "(?<secret>[^"]+)" not found
   fix: restore the Secret
   computed: restore-secret
-  risk: none
   further_reading: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/secret`
   example: 'Error: secret "q-rabbitmq" not found'
 
@@ -614,7 +548,6 @@
     - references non-existent secret key
   fix: restore the key
   computed: restore-secret
-  risk: none
   source: kubelet, `pkg/volume/secret`
   example: 'MountVolume.SetUp failed for volume "tls" : references non-existent secret key: ca.crt'
 
@@ -625,7 +558,6 @@
     - couldn't find key (?<key>\S+) in Secret (?<secret>\S+)
   fix: reapply the release
   computed: reapply
-  risk: none
   source: kubelet, `pkg/kubelet/kubelet_pods.go`
   example: 'Error: couldn''t find key password in Secret shop/q'
 
@@ -636,7 +568,6 @@
     - configmap "(?<key>[^"]+)" not found
   fix: reapply the release
   computed: reapply
-  risk: none
   further_reading: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/configmap`
   example: 'MountVolume.SetUp failed for volume "conf" : configmap "q" not found'
 
@@ -648,7 +579,6 @@
     - Waiting for detach for volume
   fix: detach it from that node
   computed: detach-volume
-  risk: none
   source: Kubernetes, `pkg/controller/volume/attachdetach`
   further_reading: kubernetes/kubernetes pull request 138837
   example: Multi-Attach error for volume "pvc-1" Volume is already exclusively attached to one node
@@ -671,7 +601,6 @@
     - driver name (?<key>[\w.-]+) not found in the list of registered CSI drivers
   run: kubectl get pods --all-namespaces --field-selector spec.nodeName={node}
   remark: shows whether the driver is running there
-  risk: none
   further_reading: kubernetes-sigs/aws-efs-csi-driver issue 180; ceph/ceph-csi issue 710
   example: 'MountVolume.MountDevice failed for volume "pvc-1" : driver name rbd.csi.ceph.com not found in the list of registered CSI drivers'
 
@@ -686,7 +615,6 @@
     - Unable to attach or mount volumes
   run: kubectl get volumeattachments
   remark: shows which node the volume is attached to
-  risk: none
   source: kubelet, `pkg/kubelet/kubelet.go` and `pkg/kubelet/volumemanager`
   example: 'Unable to attach or mount volumes: unmounted volumes=[data], unattached volumes=[data], failed to process volumes=[]: timed out waiting for the condition'
 
@@ -701,7 +629,6 @@
     - Failed to create pod sandbox
   run: kubectl get pods --all-namespaces --field-selector spec.nodeName={node}
   remark: shows whether the network plugin is running
-  risk: none
   source: kubelet, `pkg/kubelet/kuberuntime`; containerd, `internal/cri/server`
   example: 'Failed to create pod sandbox: rpc error: code = Unknown desc = failed to setup network for sandbox'
 
@@ -717,7 +644,6 @@
     - 'executable file (`[^`]+` )?not found'
   fix: if the image doesn't match the chart, use an `image` built for this chart
   computed: edit
-  risk: none
   source: containerd, `cmd/containerd-shim-runc-v2`
   further_reading: opencontainers/runc issue 4713; containers/crun issue 1664
   example: 'exec: "bash": executable file not found in $PATH'
@@ -729,7 +655,6 @@
     - '(AttachVolume|MountVolume|MountDevice|WaitForAttach)\S* failed for volume'
   fix: check the volume's storage backend
   computed: describe-volume
-  risk: none
   source: Kubernetes, `pkg/volume/util/operationexecutor`
   example: 'AttachVolume.Attach failed for volume "pvc-1" : rpc error: code = Internal'
 
@@ -740,7 +665,6 @@
     - 'The node was low on resource: (?<resource>[\w-]+)'
   fix: free up {resource} on the node
   run: kubectl delete pod {pod}
-  risk: none
   further_reading: kubernetes/kubernetes issue 91600
   example: 'The node was low on resource: ephemeral-storage. Threshold quantity: 1Gi, available: 777784Ki.'
 
@@ -751,17 +675,14 @@
     - 'Node didn''t have enough resource: (?<resource>[\w-]+)'
   run: kubectl delete pod {pod}
   remark: reschedules the pod
-  risk: none
   further_reading: kubernetes/kubernetes issue 70618
   example: 'Node didn''t have enough resource: ephemeral-storage, requested: 10485760, used: 0, capacity: 0'
 
 - cause: a node has run out of inotify instances or file descriptors
   code: NOT-READY
-  origin: pasted
   patterns:
     - failed to create fsnotify watcher
   fix: raise `fs.inotify.max_user_instances` on the node
-  risk: none
   further_reading: k0sproject/k0s issue 8113
   example: 'failed to create fsnotify watcher: too many open files'
 
@@ -830,7 +751,6 @@
     - the node itself ran out of memory
     - if it never logged anything, an older image sized Erlang's port table for a huge open file limit
   code: MEM
-  origin: pasted
   patterns:
     - OOMKilled
     - '[Oo]ut of memory: Kill(ed)? process|invoked oom-killer|oom-kill:constraint|oom_reaper: reaped'
@@ -845,11 +765,9 @@
     - the broker is stuck or overloaded
     - the probe's command, path or password is wrong
   code: PROBE-KILL
-  origin: pasted
   name: killed-by-probe
   patterns:
     - Container (?<container>\S+) failed (?<probe>liveness|startup) probe
   run: mqctl doctor {name}
-  risk: none
   source: kubelet, `pkg/kubelet/kuberuntime`
   example: Container rabbitmq failed liveness probe, will be restarted

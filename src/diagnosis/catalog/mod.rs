@@ -48,6 +48,7 @@ pub struct KnownMessage {
     pub(crate) possible_causes: Vec<String>,
     #[serde(deserialize_with = "code")]
     pub code: ErrorCode,
+    #[serde(default)]
     pub origin: Origin,
     pub(crate) name: Option<Name>,
     /// Regular expressions, any of which may match a line.
@@ -62,7 +63,8 @@ pub struct KnownMessage {
     pub(crate) computed: Option<ComputedFix>,
     /// The kind of damaged file, if mqctl can repair it.
     pub(crate) file: Option<FileKind>,
-    #[serde(deserialize_with = "risk")]
+    /// What following the fix can lose, if anything. `none; TEXT` only adds a caution.
+    #[serde(default = "Risk::none", deserialize_with = "risk")]
     pub risk: Risk,
     /// The next boot may succeed on its own, for example because a peer is up by then.
     #[serde(default)]
@@ -99,7 +101,7 @@ enum Effect {
 }
 
 /// Where a message appears, which determines when it applies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Origin {
     /// The API server's reason for rejecting a pod.
@@ -131,6 +133,7 @@ pub enum Origin {
     /// A running broker's reason for closing a connection or channel.
     Client,
     /// Text pasted into `explain`. `doctor` detects these problems directly.
+    #[default]
     Pasted,
 }
 
@@ -245,7 +248,6 @@ fn risk<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Risk, D::Error> {
     let risk = String::deserialize(deserializer)?;
     Ok(match risk.split_once("; ") {
         Some(("none", caution)) => Risk::none().caution(caution),
-        None if risk == "none" => Risk::none(),
         _ => Risk::loss(risk),
     })
 }

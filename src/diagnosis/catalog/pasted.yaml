@@ -10,7 +10,6 @@
 
 - cause: a broker cannot start because its configuration is invalid
   code: NOT-READY
-  origin: pasted
   name: invalid-configuration
   symptom: true
   patterns:
@@ -19,13 +18,11 @@
     - failed_to_(parse|read)_(advanced_)?configuration_file
   fix: look for the rejected setting just above `BOOT FAILED` in the log
   run: mqctl doctor {name}
-  risk: none
   further_reading: bitnami/containers issue 50258
   example: 'Error during startup: {error,failed_to_prepare_configuration}'
 
 - cause: the Raft log of a quorum queue or the metadata store is damaged
   code: DAMAGED-DATA
-  origin: pasted
   symptom: true
   patterns:
     - wal_checksum_validation_failure|unknown_wal_file_format
@@ -42,13 +39,11 @@
     - the open file limit is too low for the load
     - an application is leaking connections
   code: BROKER-WARNING
-  origin: pasted
   symptom: true
   patterns:
     - (?i:\bemfile\b|too many open files)
     - Please increase max open file handles limit
   run: mqctl doctor {name}
-  risk: none
   further_reading: rabbitmq-server issue 1670; docker-library/rabbitmq issue 752
   example: '{error,emfile}'
 
@@ -57,12 +52,10 @@
     - an application is leaking connections, channels or queues
     - the process, port or atom limit is too low for the load
   code: BROKER-WARNING
-  origin: pasted
   symptom: true
   patterns:
     - \bsystem_limit\b|Too many processes|no more index entries in atom_tab
   run: mqctl doctor {name}
-  risk: none
   further_reading: RabbitMQ documentation, Runtime Tuning
   example: '{error,system_limit}'
 
@@ -71,12 +64,10 @@
     - the pod or its node has reached its process limit
     - an old container runtime blocks a system call that the image needs
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - Failed to create [a-z ]*thread
   run: mqctl doctor {name}
-  risk: none
   further_reading: docker-library/rabbitmq issues 595, 650
   example: Failed to create poll thread
 
@@ -85,12 +76,10 @@
     - the node lost its connection to the storage backend
     - the disk or its file system is damaged
   code: NODE-WARNING
-  origin: pasted
   symptom: true
   patterns:
     - \{error,\s*(eio|estale)\}|Input/output error|Stale file handle
   run: mqctl doctor {name}
-  risk: none
   further_reading: Erlang/OTP, `file`
   example: '{error,eio}'
 
@@ -100,13 +89,11 @@
     - a mounted file has the wrong owner or mode
     - a security policy or a missing capability forbids it
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - \beacces\b
     - '/.*: ([Pp]ermission denied|Operation not permitted)'
   run: mqctl doctor {name}
-  risk: none
   further_reading: Erlang/OTP, `file`
   example: 'sh: /etc/rabbitmq/enabled_plugins: Permission denied'
 
@@ -115,13 +102,11 @@
     - its user has no permission to write there
     - the volume is full or read-only
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - cannot_create_\w+_dir|could_not_write_file|Failed to write PID file
     - Ra could not create its data directory
   run: mqctl doctor {name}
-  risk: none
   source: rabbitmq-server, `rabbit_db`, `rabbit_prelaunch`; rabbitmq/ra, `ra_system_sup`
   example: Ra could not create its data directory. See the log for details.
 
@@ -131,7 +116,6 @@
     - the volume is full or isn't writable
     - if it began with an upgrade, a bug in the new version
   code: DAMAGED-DATA
-  origin: pasted
   symptom: true
   patterns:
     - failed_to_start_child,\s*ra_log_|\{ra_log_wal,\s*recover|pre_init failed in system
@@ -142,32 +126,27 @@
 
 - cause: one side uses long node names and the other uses short ones
   code: DNS
-  origin: pasted
   symptom: true
   patterns:
     - System (NOT )?running to use fully qualified hostnames
   fix: give the brokers and CLI tools the same `RABBITMQ_USE_LONGNAME`
   run: mqctl doctor {name}
-  risk: none
   source: Erlang/OTP, `inet_tcp_dist`
   example: '** System NOT running to use fully qualified hostnames **'
 
 - cause: a broker cannot start because Erlang failed to set up its node name or distribution port
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - \bnodistribution\b
     - Can't set (long|short) node name
   fix: check that the pod can resolve its own hostname and reach epmd on port 4369
   run: mqctl doctor {name}
-  risk: none
   further_reading: docker-library/rabbitmq issue 628; rabbitmq-server issue 5475
   example: '{failed_to_start_child,net_kernel,{''EXIT'',nodistribution}}'
 
 - cause: a broker crashed or failed to boot; the reason is usually earlier in its log
   code: NOT-READY
-  origin: pasted
   symptom: true
   name: failed-boot
   patterns:
@@ -191,12 +170,10 @@
     - DNS or a NetworkPolicy keeps it from reaching them
     - their Erlang cookies differ
   code: SPLIT
-  origin: pasted
   symptom: true
   patterns:
     - '[Cc]ould not auto-cluster with|could not discover and join another node'
   run: mqctl doctor {name}
-  risk: none
   source: rabbitmq-server, `rabbit_peer_discovery`
   example: 'Could not auto-cluster with node rabbit@mq-0: {badrpc,nodedown}'
 
@@ -205,12 +182,10 @@
     - fewer than a majority of the brokers are running
     - the brokers cannot reach each other
   code: KHEPRI-LEADER
-  origin: pasted
   symptom: true
   patterns:
     - Waiting for Khepri leader for [0-9]+ ms, [0-8] retries left
   run: mqctl doctor {name}
-  risk: none
   source: RabbitMQ 3.13, `rabbit_khepri`
   example: Waiting for Khepri leader for 30000 ms, 8 retries left
 
@@ -221,7 +196,6 @@
     - it ran out of memory
     - it didn't stop in time after a failed probe or a deletion
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - '(?i:exit(ed)?( with)?[ _]?(code|status)?)\W{1,12}137\b'
@@ -233,30 +207,25 @@
 
 - cause: an init container is failing or stuck, so the broker hasn't started
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - \bInit:(Error|CrashLoopBackOff|ExitCode|Signal|[0-9]+/[0-9]+)
     - containers with incomplete status
   run: mqctl doctor {name}
-  risk: none
   source: Kubernetes documentation, Debug Init Containers
   example: mq-0   0/1   Init:Error   3   2m
 
 - cause: Kubernetes cannot create a container, usually because a Secret, ConfigMap or key is missing
   code: MISSING-OBJECT
-  origin: pasted
   symptom: true
   patterns:
     - CreateContainerConfigError
   run: mqctl doctor {name}
-  risk: none
   source: kubelet, `pkg/kubelet/kuberuntime`
   example: mq-0   0/1   CreateContainerConfigError   0   2m
 
 - cause: a pod was evicted, usually because its node ran low on memory or disk space
   code: NODE-WARNING
-  origin: pasted
   symptom: true
   patterns:
     - \bEvicted\b
@@ -268,7 +237,6 @@
 
 - cause: a container keeps failing, and Kubernetes waits longer before each restart
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - (?i:CrashLoopBackOff)
@@ -283,7 +251,6 @@
 
 - cause: the Erlang VM is up, but RabbitMQ is still booting or has been stopped
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - requires the 'rabbit' app to be running
@@ -302,7 +269,6 @@
     - the command uses a different node name or Erlang cookie
     - the broker's hostname doesn't resolve
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - unable to perform an operation on node
@@ -311,7 +277,6 @@
     - badrpc,\s*:?nodedown
     - Failed to connect and authenticate to \S+@
   run: mqctl doctor {name}
-  risk: none
   further_reading: bitnami/bitnami-docker-rabbitmq issues 98, 158
   example: 'Error: unable to perform an operation on node ''rabbit@mq-0''. Please see diagnostics information and suggestions below.'
 
@@ -320,7 +285,6 @@
     - the broker is still booting, overloaded or unhealthy
     - the probe's command, port or path is wrong
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - (?i:(readiness|liveness|startup) ?probe (failed|errored))
@@ -336,27 +300,23 @@
     - taints, node selectors or affinity rules exclude every node
     - its claim has no volume
   code: UNSCHEDULABLE
-  origin: pasted
   symptom: true
   patterns:
     - (^|\b[0-9]+/[0-9]+\s+|Status:\s+)Pending(\s*$|\s+[0-9])
     - FailedScheduling
     - 'nodes are available: '
   run: mqctl doctor {name}
-  risk: none
   further_reading: Kubernetes documentation, Debug Pods
   example: mq-0   0/1   Pending   0   9m
 
 - cause: a volume claim is pending
   code: PVC-PENDING
-  origin: pasted
   symptom: true
   patterns:
     - ^[a-z][a-z0-9./-]*\s\s+Pending\b
     - waiting for first consumer to be created
     - ProvisioningFailed
   run: mqctl doctor {name}
-  risk: none
   further_reading: Kubernetes documentation, Persistent Volumes
   example: data-mq-0   Pending                       standard   9m
 
@@ -366,7 +326,6 @@
     - a finalizer is holding it
     - its node is unreachable
   code: TERMINATING
-  origin: pasted
   symptom: true
   patterns:
     - (\b[0-9]+/[0-9]+|Status:)\s+Terminating\b
@@ -378,7 +337,6 @@
 
 - cause: a pod is not ready
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - \b0/[0-9]+\s+(Running|Unknown)\b
@@ -386,7 +344,6 @@
     - ContainersNotReady|containers with unready status
   run: mqctl doctor {name}
   remark: shows what it is waiting for
-  risk: none
   further_reading: Kubernetes documentation, Debug Pods
   example: mq-0   0/1   Running   0   9m
 
@@ -395,12 +352,10 @@
     - a pod or hook cannot start
     - the rollout takes longer than `--timeout`
   code: NOT-READY
-  origin: pasted
   symptom: true
   patterns:
     - '(UPGRADE|INSTALLATION) FAILED: .*(timed out waiting for the condition|context deadline exceeded)'
   run: mqctl doctor {name}
-  risk: none
   further_reading: Helm documentation, Using Helm
   example: 'Error: UPGRADE FAILED: timed out waiting for the condition'
 
@@ -408,14 +363,12 @@
 
 - cause: a program cannot reach the Kubernetes API server
   code: UNREACHABLE
-  origin: pasted
   symptom: true
   patterns:
     - couldn't get current server API group list
     - dial tcp \S+:6443\b
   fix: check your network connection and kubeconfig
   run: mqctl doctor {name}
-  risk: none
   further_reading: Kubernetes documentation, Troubleshooting kubectl
   example: 'Get "https://10.0.0.1:6443/version": dial tcp 10.0.0.1:6443: connect: connection refused'
 
@@ -426,13 +379,11 @@
     - it isn't getting enough CPU
     - its disk or its link to another broker is saturated
   code: BROKER-WARNING
-  origin: pasted
   symptom: true
   patterns:
     - \{timeout,\s*\{gen_server,call,
     - Mnesia is overloaded|busy_dist_port
   run: mqctl doctor {name}
-  risk: none
   further_reading: bitnami/charts issue 11181
   example: '{timeout,{gen_server,call,[aten_sink,get_failure_probabilities]}}'
 
@@ -442,13 +393,11 @@
     - the network between them failed
     - one of them was frozen or starved of CPU
   code: PARTITION
-  origin: pasted
   symptom: true
   patterns:
     - net_tick_timeout|\*\* Node \S+ not responding
     - Cluster minority(/secondary)? status detected
   run: mqctl doctor {name}
-  risk: none
   source: RabbitMQ documentation, Net Tick Time
   example: 'node ''rabbit@mq-1'' down: net_tick_timeout'
 
@@ -457,7 +406,6 @@
     - its preStop hook drained it, which is normal before a restart
     - someone drained it and didn't revive it
   code: MAINTENANCE
-  origin: pasted
   symptom: true
   effect: harmless
   patterns:
@@ -465,7 +413,6 @@
     - 'Is under maintenance\?: true|status: marked for maintenance|Will put node \S+ into maintenance'
   run: mqctl doctor {name}
   remark: shows whether it still is
-  risk: none
   source: rabbitmq-server, `rabbit_maintenance`
   example: This node is being put into maintenance (drain) mode
 
@@ -474,34 +421,28 @@
     - the other broker is down or unreachable
     - the URI has the wrong host, login or virtual host
   code: LINK-DOWN
-  origin: pasted
   symptom: true
   patterns:
     - Shovel '.*' failed to connect|Federation (exchange|queue) .* did not connect
   run: mqctl doctor {name}
-  risk: none
   source: rabbitmq-server, `rabbit_shovel_util`
   example: 'Shovel ''orders'' failed to connect (URI: amqp://upstream): connection to host was refused'
 
 - cause: a policy uses classic queue mirroring, which this broker no longer allows
   code: DEPRECATED
-  origin: pasted
   symptom: true
   patterns:
     - ha-(mode|params|sync-mode).* not recognised policy settings
   fix: remove the `ha-` keys, and use quorum queues for replication
-  risk: none
   source: rabbitmq-server, `rabbit_policy`
   example: '[{<<"ha-mode">>,<<"all">>}] are not recognised policy settings'
 
 - cause: a broker rejected imported definitions
   code: CLIENT-REFUSED
-  origin: pasted
   symptom: true
   patterns:
     - (?i:error|fail).*(importing|parsing) definitions
   fix: correct the definitions file
-  risk: none
   source: rabbitmq-server, `rabbit_mgmt_wm_definitions`
   example: 'Encountered an error when importing definitions: badarg'
 
@@ -510,13 +451,11 @@
     - it's a health check or port scan, which is harmless
     - the client is blocked or its network is slow
   code: NO-CONNECTION
-  origin: pasted
   symptom: true
   effect: harmless
   patterns:
     - \{handshake_timeout,
   run: mqctl doctor {name}
-  risk: none
   source: rabbitmq-server, `rabbit_reader`
   example: '{handshake_timeout,frame_header}'
 
@@ -526,12 +465,10 @@
     - the user has no management tag
     - the user can only log in from localhost
   code: LOGIN-REFUSED
-  origin: pasted
   symptom: true
   patterns:
     - error\W+not_authori[sz]ed
   run: mqctl doctor {name}
-  risk: none
   source: rabbitmq-server, `rabbit_web_dispatch_access_control`
   example: '{"error":"not_authorised","reason":"Login failed"}'
 
@@ -539,18 +476,15 @@
 
 - cause: a client is using the feature `{feature}`, which this RabbitMQ version denies
   code: DEPRECATED
-  origin: pasted
   symptom: true
   patterns:
     - '(INTERNAL_ERROR - |internal_error: ")Feature `(?<feature>\w+)` is deprecated'
   run: mqctl doctor {name}
-  risk: none
   further_reading: RabbitMQ documentation, Deprecated Features
   example: INTERNAL_ERROR - Feature `transient_nonexcl_queues` is deprecated.
 
 - cause: a memory or disk alarm is blocking publishers
   code: MEM
-  origin: pasted
   symptom: true
   patterns:
     - ConnectionBlocked(Timeout|Exception)
@@ -565,7 +499,6 @@
 
 - cause: the broker closed the connection on purpose, usually because it was shutting down
   code: DISCONNECTED
-  origin: pasted
   symptom: true
   effect: harmless
   patterns:
@@ -580,7 +513,6 @@
 
 - cause: AMQP frames arrived out of order, usually because several threads share a channel
   code: CLIENT-REFUSED
-  origin: pasted
   symptom: true
   patterns:
     - (UNEXPECTED_FRAME|FRAME_ERROR) -
@@ -594,20 +526,17 @@
 
 - cause: a client has run out of channels, usually because it never closes them
   code: LEAK
-  origin: pasted
   symptom: true
   patterns:
     - channelMax limit is reached|No channels left to allocate|channel id space exhausted
     - NoFreeChannels|No free channel ids|ChannelAllocationException
   fix: reuse channels, or close each one after use
   run: mqctl doctor {name}
-  risk: none
   further_reading: RabbitMQ documentation, Channels
   example: 'org.springframework.amqp.AmqpResourceNotAvailableException: The channelMax limit is reached. Try later.'
 
 - cause: the broker returned a message because no binding matches its routing key
   code: UNROUTABLE
-  origin: pasted
   symptom: true
   patterns:
     - \bNO_ROUTE\b|UnroutableError
@@ -619,7 +548,6 @@
 
 - cause: the broker rejected a published message, usually because a queue is full or unavailable
   code: DROPPED
-  origin: pasted
   symptom: true
   patterns:
     - NackError|MessageNacked|(?i:message (was )?nacked|nacks received)
@@ -634,7 +562,6 @@
     - the user has no permissions in it
     - it has reached its connection limit
   code: CLIENT-REFUSED
-  origin: pasted
   symptom: true
   patterns:
     - no access to this vhost
@@ -643,13 +570,11 @@
   fix: check the virtual host in the client's URL, where `/` is written as `%2F`
   run: mqctl doctor {name}
   remark: reads the reason from the broker's log
-  risk: none
   further_reading: rabbitmq/amqp091-go issue 392
   example: 'Exception (403) Reason: "no access to this vhost"'
 
 - cause: the broker refused a client's request
   code: CLIENT-REFUSED
-  origin: pasted
   symptom: true
   patterns:
     - PRECONDITION[_-]FAILED|ACCESS[_-]REFUSED|RESOURCE[_-]LOCKED
@@ -666,7 +591,6 @@
 
 - cause: a client cannot parse its URL, usually because of a special character in the password
   code: NO-CONNECTION
-  origin: pasted
   symptom: true
   patterns:
     - Port could not be cast to integer
@@ -674,13 +598,11 @@
     - AMQP scheme must be either|Expected amqp. or amqps. as the protocol|Wrong scheme in AMQP URI
   fix: start the URL with `amqp://` or `amqps://`, and percent-encode the username and password
   run: mqctl doctor {name}
-  risk: none
   further_reading: RabbitMQ documentation, URI Specification
   example: AMQP scheme must be either 'amqp://' or 'amqps://'
 
 - cause: a client cannot resolve the broker's hostname
   code: NO-CONNECTION
-  origin: pasted
   symptom: true
   patterns:
     - gaierror|UnknownHostException|ENOTFOUND|EAI_AGAIN|getaddrinfo( for \S+)? failed
@@ -689,13 +611,11 @@
     - failed to resolve broker hostname|dial tcp:? lookup
   fix: check the hostname (from another namespace, use SERVICE.NAMESPACE.svc)
   run: mqctl doctor {name}
-  risk: none
   further_reading: pika/pika issue 1397; rabbitmq/rabbitmq-perf-test issue 346
   example: 'socket.gaierror: [Errno -2] Name or service not known'
 
 - cause: one side of a TLS connection does not accept the other's certificate
   code: CERTIFICATE
-  origin: pasted
   symptom: true
   patterns:
     - 'x509: |PKIX path|No subject alternative|RemoteCertificate(NameMismatch|ChainErrors)'
@@ -715,7 +635,6 @@
     - the two sides have no TLS version or cipher in common
     - the broker requires a client certificate
   code: NO-CONNECTION
-  origin: pasted
   symptom: true
   patterns:
     - (?i:wrong[ _]version[ _]number|(SSL|TLS) handshake failed|handshake[ _]failure)
@@ -725,26 +644,22 @@
     - before secure TLS connection was established
   fix: use `amqps://` with port 5671, and `amqp://` with port 5672
   run: mqctl doctor {name}
-  risk: none
   further_reading: pika/pika issue 922; RabbitMQ documentation, Troubleshooting TLS
   example: 'Connection to 10.0.0.7:5672 failed: [SSL: WRONG_VERSION_NUMBER] wrong version number (_ssl.c:590)'
 
 - cause: a client connected to a port that speaks a different protocol, such as HTTP or TLS
   code: NO-CONNECTION
-  origin: pasted
   symptom: true
   patterns:
     - Frame size exceeds frame max|Invalid frame type|MalformedFrameException|InvalidFrameError
     - while expecting 0xce|frame could not be parsed|ProtocolVersionMismatch
   fix: use `amqp://` with port 5672, or `amqps://` with port 5671 (15672 is the management UI)
   run: mqctl doctor {name}
-  risk: none
   further_reading: amqp-node/amqplib issue 699; mautic/mautic-documentation issue 365
   example: 'Error: Frame size exceeds frame max'
 
 - cause: the connection was closed during login, usually because the username or password is wrong
   code: LOGIN-REFUSED
-  origin: pasted
   symptom: true
   patterns:
     - ProbableAuthenticationError|AuthenticationFailure(Exception|Error)|AmqpAuthenticationException
@@ -752,7 +667,6 @@
   fix: check both in the application's settings
   run: mqctl doctor {name}
   remark: shows which user was refused
-  risk: none
   further_reading: ruby-amqp/amqp issue 226; kobotoolbox/kobo-docker issue 31
   example: 'com.rabbitmq.client.PossibleAuthenticationFailureException: Possibly caused by authentication failure'
 
@@ -762,7 +676,6 @@
     - a proxy has no broker behind it
     - the broker rejects the client's frame size
   code: NO-CONNECTION
-  origin: pasted
   symptom: true
   patterns:
     - IncompatibleProtocolError|The protocol returned by the server is not supported
@@ -772,20 +685,17 @@
     - (?i:connect|dial).*Exception \(501\) Reason:\W+EOF
   fix: check the port and the client's TLS setting, and update the client library if it's old
   run: mqctl doctor {name}
-  risk: none
   further_reading: pika/pika issues 830, 1247; MassTransit/MassTransit issue 2072
   example: 'Error: Socket closed abruptly during opening handshake'
 
 - cause: a client is trying to connect to localhost, where nothing is listening
   code: NO-CONNECTION
-  origin: pasted
   symptom: true
   patterns:
     - (?i:refused).*(localhost|127\.0\.0\.1|::1)\W{1,4}(port=)?567[12]\b
     - (localhost|127\.0\.0\.1|::1)\W{1,4}(port=)?567[12]\b.*(?i:refused)
   fix: set the client's host to the broker's Service, or restart your port forward
   run: mqctl doctor {name}
-  risk: none
   further_reading: langgenius/dify issue 14810; amqp-node/amqplib issue 382
   example: 'Error: connect ECONNREFUSED 127.0.0.1:5672'
 
@@ -794,14 +704,12 @@
     - no broker is ready
     - the host or port is wrong
   code: NO-CONNECTION
-  origin: pasted
   symptom: true
   patterns:
     - (?i:connection ?refused)|ECONNREFUSED|actively refused|WinError 10061
     - Connect call failed
   fix: check the client's host and port
   run: mqctl doctor {name}
-  risk: none
   further_reading: celery/kombu issue 1582; okteto/math issue 2
   example: ConnectionRefusedError(111, 'Connection refused') (host='mq', port=5672)
 
@@ -809,7 +717,6 @@
 
 - cause: a client closed its connection because the broker's heartbeats stopped arriving
   code: DISCONNECTED
-  origin: pasted
   symptom: true
   patterns:
     - (?i:heartbeats? ?(missed|missing|timeout)|missed ?(server )?heartbeat)|heartbeat_timeout
@@ -823,7 +730,6 @@
 
 - cause: a client closed its socket without closing the AMQP connection first
   code: DISCONNECTED
-  origin: pasted
   symptom: true
   effect: harmless
   patterns:
@@ -840,7 +746,6 @@
     - heartbeats were missed
     - a proxy closed it after an idle timeout
   code: DISCONNECTED
-  origin: pasted
   symptom: true
   effect: harmless
   patterns:
@@ -864,7 +769,6 @@
     - the host or port is wrong
     - the broker is overloaded
   code: NO-CONNECTION
-  origin: pasted
   symptom: true
   patterns:
     - ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|(?i:no ?route ?to ?host|network is unreachable)
@@ -873,13 +777,11 @@
     - did not properly respond after a period of time|Cannot connect to amqp.*timed out
   fix: check the client's host and port, and any network policies between it and the broker
   run: mqctl doctor {name}
-  risk: none
   further_reading: vyuldashev/laravel-queue-rabbitmq issue 405; bitnami/charts issue 84
   example: 'dial tcp 10.0.0.7:5672: i/o timeout'
 
 - cause: a client cannot connect to a broker, and this error doesn't say why
   code: NO-CONNECTION
-  origin: pasted
   symptom: true
   patterns:
     - BrokerUnreachableException|None of the specified endpoints were reachable|Broker unreachable
@@ -889,13 +791,11 @@
     - (?i:(failed|unable|could not|cannot) (to )?connect to (the )?(rabbit|amqp))
   fix: check the client's host and port, and look for an inner error in its log
   run: mqctl doctor {name}
-  risk: none
   further_reading: rabbitmq/rabbitmq-dotnet-client issue 416; ruby-amqp/bunny issue 329
   example: 'RabbitMQ.Client.Exceptions.BrokerUnreachableException: None of the specified endpoints were reachable'
 
 - cause: a client is using a channel or connection that was closed by an earlier error
   code: DISCONNECTED
-  origin: pasted
   symptom: true
   patterns:
     - channel/connection is not open|Channel ended, no reply will be forthcoming

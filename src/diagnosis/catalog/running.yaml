@@ -3,47 +3,39 @@
 
 - cause: publishers are blocked because disk space is low
   code: DISK-ALARM
-  origin: pasted
   patterns:
     - low on disk|Free disk space alarm on node
     - disk resource limit alarm set
     - Free disk space is insufficient
   run: mqctl doctor {name}
-  risk: none
   further_reading: RabbitMQ documentation, Memory and Disk Alarms
   example: disk resource limit alarm set on node 'rabbit@q-0'.
 
 - cause: publishers are blocked because a broker is using too much memory
   code: MEM
-  origin: pasted
   patterns:
     - low on memory|Memory alarm on node
     - memory resource limit alarm set
     - vm_memory_high_watermark set\. Memory used
   run: mqctl doctor {name}
-  risk: none
   further_reading: RabbitMQ documentation, Memory and Disk Alarms
   example: memory resource limit alarm set on node 'rabbit@q-0'.
 
 - cause: clients are using the feature `{feature}`, which the brokers deny
   code: DEPRECATED
-  origin: pasted
   patterns:
     - 'Deprecated features: `(?<feature>\w+)`: .*(not permitted anymore|not permitted per the configuration)'
   run: mqctl doctor {name}
-  risk: none
   source: seen with RabbitMQ 4.3.6
   example: 'Deprecated features: `transient_nonexcl_queues`: Feature `transient_nonexcl_queues` is deprecated. By default, this feature is not permitted anymore.'
 
 - cause: quorum queues and streams refuse consumers with a global prefetch
   code: DEPRECATED
-  origin: pasted
   name: global-prefetch
   patterns:
     - NOT_IMPLEMENTED - .* does not support global qos
     - 'operation basic.consume caused a connection exception not_implemented: .* does not support global qos'
   run: mqctl doctor {name}
-  risk: none
   source: seen with RabbitMQ 4.3.6
   example: 'operation basic.consume caused a connection exception not_implemented: "queue ''q'' in vhost ''/'' does not support global qos"'
 
@@ -52,23 +44,19 @@
     - a majority of the brokers are down or unreachable
     - the brokers or their disks are overloaded
   code: KHEPRI-LEADER
-  origin: pasted
   patterns:
     - metadata store operation timed out
     - failed to declare .* because the operation timed out
   run: mqctl doctor {name}
-  risk: none
   source: rabbitmq-server, `rabbit_channel`
   example: failed to declare exchange 'x' in vhost '/' because the operation timed out
 
 - cause: a new quorum queue could not start on a majority of its brokers
   code: QQ-LEADERLESS
-  origin: pasted
   patterns:
     - cluster_not_formed
     - 'ra: failed to form'
   run: mqctl doctor {name}
-  risk: none
   further_reading: rabbitmq-server issues 9366, 13828
   example: 'Cannot declare quorum queue ''q'' in vhost ''/'' on node ''rabbit@q-0'' with leader on node ''rabbit@q-0'': cluster_not_formed'
 
@@ -77,7 +65,6 @@
     - it has no leader because most of its members are down
     - its leader is overloaded
   code: QQ-LEADERLESS
-  origin: pasted
   patterns:
     - timed out consuming from quorum queue
   run: mqctl doctor {name}
@@ -90,17 +77,14 @@
     - most of its members are down or unreachable
     - it's overloaded or still starting
   code: QQ-LEADERLESS
-  origin: pasted
   patterns:
     - Stream coordinator unavailable for
   run: mqctl doctor {name}
-  risk: none
   source: rabbitmq-server, `rabbit_channel`
   example: Stream coordinator unavailable for queue 's' in vhost '/'
 
 - cause: the broker hosting a classic queue is down or unreachable
   code: STOPPED-Q
-  origin: pasted
   patterns:
     - home node .* is down or inaccessible
   run: mqctl doctor {name}
@@ -110,7 +94,6 @@
 
 - cause: a classic queue is not running
   code: STOPPED-Q
-  origin: pasted
   patterns:
     - process is stopped by supervisor
     - has crashed and failed to restart
@@ -124,7 +107,6 @@
     - its broker is down or unreachable
     - the queue is overloaded or still recovering
   code: STOPPED-Q
-  origin: pasted
   patterns:
     - failed to perform operation on queue .* due to timeout
   run: mqctl doctor {name}
@@ -134,7 +116,6 @@
 
 - cause: a virtual host is down on this broker
   code: STOPPED-Q
-  origin: pasted
   patterns:
     - (vhost|virtual host) '[^']*' is down
   run: mqctl doctor {name}
@@ -144,12 +125,10 @@
 
 - cause: a TLS certificate has expired or has the wrong names
   code: CERTIFICATE
-  origin: pasted
   patterns:
     - certificate[_ ]expired
     - hostname_check_failed
   run: mqctl doctor {name}
-  risk: none
   further_reading: RabbitMQ documentation, Troubleshooting TLS
   example: '{tls_alert,{certificate_expired,"received an alert"}}'
 
@@ -213,7 +192,6 @@
   patterns:
     - Failed to start message store of type
   run: mqctl recover {name}
-  risk: none
   further_reading: rabbitmq-server issue 16847
   example: 'Failed to start message store of type msg_store_persistent for vhost ''/'': {badmatch,#{}}'
 
@@ -223,7 +201,6 @@
   patterns:
     - Unable to (recover|initialize) vhost
   run: mqctl recover {name}
-  risk: none
   further_reading: rabbitmq-server issue 6659
   example: Unable to recover vhost <<"/">> data. Reason {badmatch,{error,not_found}}
 
@@ -234,7 +211,6 @@
     - pre_init failed to read config file
     - 'recover: quorum queue .* could not be restarted'
   run: mqctl recover {name}
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: pre_init failed to read config file for UId '2F_Q1', Err {0,erl_parse,[]}
 
@@ -250,7 +226,6 @@
     - file descriptor limit alarm set
   fix: if this many connections are expected, raise the open file limit
   computed: more-open-files
-  risk: none
   further_reading: rabbitmq-server issue 1670
   example: 'Ranch acceptor reducing accept rate: out of file descriptors'
 
@@ -276,7 +251,6 @@
     - Message dropped because the following list of queues
     - Message dropped\. Dead-letter queues cycle detected
   fix: change the dead-letter exchange of one of these queues
-  risk: none
   source: rabbitmq-server, `rabbit_dead_letter`
   example: Message dropped because the following list of queues (ordered by death recency) contains a dead letter cycle without reason 'rejected'.
 
@@ -286,7 +260,6 @@
   patterns:
     - Cannot forward any dead-letter messages from source
   fix: declare the dead-letter exchange and bind a queue to it
-  risk: none
   source: rabbitmq-server, `rabbit_fifo_dlx_worker`
   example: Cannot forward any dead-letter messages from source queue 'q' in vhost '/' because its configured dead-letter-exchange exchange 'x' in vhost '/' does not exist.
 
@@ -309,7 +282,6 @@
   patterns:
     - Free disk space monitor failed to start
   fix: check that `df` works in the broker's container
-  risk: none
   source: rabbitmq-server, `rabbit_disk_monitor`
   example: Free disk space monitor failed to start!
 
@@ -320,7 +292,6 @@
   patterns:
     - Consumer .* on channel [0-9]+ (and .* )?has timed out
   fix: acknowledge sooner, or raise `consumer_timeout` in {conf}
-  risk: none
   source: rabbitmq-server, `rabbit_channel`
   example: Consumer 'a' on channel 1 and queue 'q' in vhost '/' has timed out waiting for a consumer acknowledgement
 
@@ -340,7 +311,6 @@
   patterns:
     - '(failed to negotiate connection parameters: )?negotiated frame_max = [0-9]+.* is lower than'
   fix: set `frame_max` to 131072 in these clients, or update the client library
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: 'failed to negotiate connection parameters: negotiated frame_max = 4096 is lower than the minimum allowed value (8192)'
 
@@ -370,7 +340,6 @@
   patterns:
     - invalid arg '(?<key>[\w-]+)' for
   fix: correct the type or value of `{key}` in these clients
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: 'invalid arg ''x-message-ttl'' for queue ''q'' in vhost ''/'': "expected integer, got longstr"'
 
@@ -390,7 +359,6 @@
   patterns:
     - unknown delivery tag [0-9]
   fix: acknowledge each message once, on the channel that delivered it
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: unknown delivery tag 7
 
@@ -400,7 +368,6 @@
   patterns:
     - no exchange '
   fix: declare the exchange, or correct its name in these clients
-  risk: none
   minor: true
   source: seen with RabbitMQ 4.2.5
   example: no exchange 'nope' in vhost '/'
@@ -414,7 +381,6 @@
   patterns:
     - no queue '
   fix: declare the queue, or correct its name in these clients
-  risk: none
   minor: true
   source: seen with RabbitMQ 4.2.5
   example: no queue 'nope' in vhost '/'
@@ -429,7 +395,6 @@
   patterns:
     - '(unknown|invalid) exchange type ''(?<type>[^'']*)'
   fix: if the type is spelled correctly, enable the plugin for this exchange type
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: unknown exchange type 'x-delayed-message'
 
@@ -439,7 +404,6 @@
   patterns:
     - user_id property set to
   fix: remove `user_id`, or give the user the `impersonator` tag
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: user_id property set to 'bob' but authenticated user was 'app'
 
@@ -449,7 +413,6 @@
   patterns:
     - invalid expiration '
   fix: send a whole number of milliseconds, as a string
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: 'invalid expiration ''1.5'': {leftover_string,".5"}'
 
@@ -459,7 +422,6 @@
   patterns:
     - fast reply consumer does not exist
   fix: consume from `amq.rabbitmq.reply-to` on the same channel first
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: fast reply consumer does not exist
 
@@ -469,7 +431,6 @@
   patterns:
     - '(queue|exchange) name ''.*'' contains reserved prefix'
   fix: use a different name, or let the broker choose one
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: queue name 'amq.x' contains reserved prefix 'amq.*'
 
@@ -479,7 +440,6 @@
   patterns:
     - operation not permitted on the default exchange
   fix: use a named exchange in these clients
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: operation not permitted on the default exchange
 
@@ -489,7 +449,6 @@
   patterns:
     - consumer prefetch count is not set for
   fix: call basic.qos before basic.consume
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: consumer prefetch count is not set for stream queue 'q' in vhost '/'
 
@@ -499,7 +458,6 @@
   patterns:
     - '(?<key>basic\.get|queue\.purge) not supported by stream queues'
   fix: use a consumer and a retention policy instead
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: basic.get not supported by stream queues queue 'q' in vhost '/'
 
@@ -509,7 +467,6 @@
   patterns:
     - cannot switch from (tx to confirm|confirm to tx) mode
   fix: use a separate channel for each
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: cannot switch from tx to confirm mode
 
@@ -520,7 +477,6 @@
   patterns:
     - cannot obtain exclusive access to locked
   fix: let the broker name exclusive queues
-  risk: none
   minor: true
   source: seen with RabbitMQ 4.2.5
   example: cannot obtain exclusive access to locked queue 'q' in vhost '/'.
@@ -532,7 +488,6 @@
   patterns:
     - queue '.*' in vhost '.*' in exclusive use
   fix: use a single active consumer instead
-  risk: none
   minor: true
   source: seen with RabbitMQ 4.2.5
   example: queue 'q' in vhost '/' in exclusive use
@@ -543,7 +498,6 @@
   patterns:
     - vhost (?<vhost>\S+) not found
   fix: correct the URL (`/` is written as `%2F`), or create the virtual host and give the user permissions in it (in a profile, under `users`)
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: vhost nope not found
 
@@ -554,7 +508,6 @@
   patterns:
     - delivery acknowledgement on channel [0-9]+ timed out
   fix: acknowledge sooner, or raise `consumer_timeout` in {conf}
-  risk: none
   source: rabbitmq-server, `rabbit_channel`
   example: 'delivery acknowledgement on channel 1 timed out. Timeout value used: 1800000 ms.'
 
@@ -565,7 +518,6 @@
   patterns:
     - '(access to vhost|connection refused).*connection limit \([0-9]+\) is reached'
   fix: reuse connections, or raise the limit for the user, virtual host or broker
-  risk: none
   source: rabbitmq-server, `rabbit_reader`
   example: 'access to vhost ''/'' refused for user ''app'': connection limit (10) is reached'
 
@@ -597,7 +549,6 @@
   patterns:
     - number of channels opened .*has reached
   fix: close unused channels, or raise `channel_max` in {conf}
-  risk: none
   source: rabbitmq-server, `rabbit_reader`
   example: number of channels opened (2047) has reached the negotiated channel_max (2047)
 
@@ -607,7 +558,6 @@
   patterns:
     - '(cannot declare queue ''.*'': )?queue limit in .* is reached'
   fix: delete unused queues, or raise the limit
-  risk: none
   source: rabbitmq-server, `rabbit_queue_type`
   example: 'cannot declare queue ''q'': queue limit in vhost ''/'' (10) is reached'
 
@@ -617,7 +567,6 @@
   patterns:
     - attempt to reuse consumer tag
   fix: let the broker choose the tag
-  risk: none
   source: rabbitmq-server, `rabbit_channel`
   example: attempt to reuse consumer tag 'a'
 
@@ -628,7 +577,6 @@
     - expected 'channel.open'
     - second 'channel.open' seen
   fix: use one channel per thread, and open a new one after an error
-  risk: none
   minor: true
   source: rabbitmq-server, `rabbit_channel`
   example: expected 'channel.open'
@@ -641,7 +589,6 @@
     - '\w+ login refused: user ''[^'']*'' can only connect via localhost'
   fix: give these clients their own user
   computed: own-user
-  risk: none
   minor: true
   source: rabbitmq-server, `rabbit_reader`
   example: 'PLAIN login refused: user ''guest'' can only connect via localhost'
@@ -653,7 +600,6 @@
     - 'HTTP access denied: user ''[^'']*'' - (Not \w+ user|User can only log in via localhost)'
   fix: log in as a user other than `guest` that has the required tag, such as `management`
   minor: true
-  risk: none
   source: rabbitmq-server, `rabbit_web_dispatch_access_control`
   example: 'HTTP access denied: user ''app'' - Not management user'
 
@@ -663,7 +609,6 @@
   patterns:
     - '(failed to negotiate connection parameters: )?negotiated channel_max = '
   fix: set `channel_max` to 2047 or less in these clients
-  risk: none
   minor: true
   source: rabbitmq-server, `rabbit_reader`
   example: 'failed to negotiate connection parameters: negotiated channel_max = 0 (no limit) is higher than the maximum allowed value (2047)'
@@ -679,7 +624,6 @@
   patterns:
     - missed heartbeats from client
   fix: keep long-running work off the connection's thread, and check the network
-  risk: none
   minor: true
   source: seen with RabbitMQ 4.2.5
   example: 'missed heartbeats from client, timeout: 60s'
@@ -695,7 +639,6 @@
     - 'TLS server: In state \w+ .*generated SERVER ALERT: Fatal - Bad Record MAC.*record_type_mismatch,21'
   fix: give these clients the CA certificate, and have them connect to a hostname in the brokers' certificate
   computed: export-authority
-  risk: none
   minor: true
   further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state certify received CLIENT ALERT: Fatal - Unknown CA'
@@ -706,7 +649,6 @@
   patterns:
     - 'TLS server: In state \w+ .*received CLIENT ALERT: Fatal - Certificate Expired'
   fix: check its dates and renew it, or else correct these clients' clocks
-  risk: none
   minor: true
   further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state hello received CLIENT ALERT: Fatal - Certificate Expired'
@@ -728,7 +670,6 @@
   patterns:
     - 'TLS server: In state \w+ .*generated SERVER ALERT: Fatal - (Unknown CA|Bad Certificate|Certificate Expired|Unsupported Certificate)'
   fix: give these clients a valid certificate from a CA in `ssl_options.cacertfile`
-  risk: none
   minor: true
   further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state certify at ssl_handshake.erl:2098 generated SERVER ALERT: Fatal - Unknown CA'
@@ -739,7 +680,6 @@
   patterns:
     - 'TLS server: In state \w+ .*generated SERVER ALERT: Fatal - (Protocol Version|Insufficient Security)'
   fix: update these clients, or allow what they support with `ssl_options.versions` and `ssl_options.ciphers` in {conf}
-  risk: none
   minor: true
   further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state hello at tls_handshake.erl:346 generated SERVER ALERT: Fatal - Protocol Version'
@@ -750,7 +690,6 @@
   patterns:
     - 'TLS server: In state \w+ .*generated SERVER ALERT: Fatal - Unexpected Message.*unsupported_record_type'
   fix: turn on TLS in these clients, usually with `amqps://`, or connect them to a port without it
-  risk: none
   minor: true
   further_reading: RabbitMQ documentation, Troubleshooting TLS-enabled Connections
   example: 'TLS server: In state hello at tls_record.erl:561 generated SERVER ALERT: Fatal - Unexpected Message - {unsupported_record_type,65}'
@@ -773,7 +712,6 @@
     - TLS client detected on non-TLS
     - '\{bad_header,<<22,3,'
   fix: connect these clients to port 5671
-  risk: none
   minor: true
   source: seen with RabbitMQ 4.2.5
   example: TLS client detected on non-TLS AMQP port. Ensure the client is connecting to the correct port.
@@ -786,7 +724,6 @@
     - HTTP GET request detected on AMQP port
     - '\{bad_header,<<"GET '
   fix: connect them to port 15672, or use a TCP probe
-  risk: none
   minor: true
   source: seen with RabbitMQ 4.2.5
   example: HTTP GET request detected on AMQP port. Ensure the client is connecting to the correct port.
@@ -809,13 +746,11 @@
 
 - cause: the broker rejected a client's username or password
   code: CLIENT-REFUSED
-  origin: pasted
   patterns:
     - username or password not allowed|Authentication with RabbitMQ failed
     - ACCESS_REFUSED - Login was refused
   fix: check both in the application's settings
   run: mqctl doctor {name}
   remark: shows which user was refused and tests the profile's login
-  risk: none
   source: seen with RabbitMQ 4.2.5
   example: ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN.

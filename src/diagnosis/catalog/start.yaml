@@ -11,7 +11,6 @@
     - 'msg_stores/\S*", ?eacces'
   fix: fix the file's owner and mode
   computed: own-files
-  risk: none
   source: seen with RabbitMQ 4.3.6
   example: '{badmatch,{error,{unable_to_scan_file,"0.rdq",eacces}}}'
 
@@ -21,7 +20,6 @@
   patterns:
     - 'exit: ?\{ra_log_segment_crc_check_failure,[0-9, {}]+(<<)?"/\S*/(?<file>quorum/[\w@./-]+)"'
   run: mqctl recover {name}
-  risk: none
   source: seen with RabbitMQ 4.0.5 and 4.3.6
   example: 'Reason for termination = exit:{ra_log_segment_crc_check_failure,2,{1,747953,6222,1043541355},"/data/rabbit@q-0/quorum/rabbit@q-0/2F_Q1/00000001.segment"}'
 
@@ -37,7 +35,6 @@
     - 'refusing to start empty, because the volume has another database in (?<directory>/[\w@./-]+)'
   fix: delete the release, which keeps its volumes, and install it with the chart and names that wrote the data
   run: mqctl delete {name}
-  risk: none
   source: the built-in chart's start gate
   example: 'start-gate: refusing to start empty, because the volume has another database in /var/lib/rabbitmq/rabbit@q-0'
 
@@ -207,7 +204,6 @@
   fix: give all brokers the same cookie
   run: mqctl doctor {name}
   remark: prints the exact fix
-  risk: none
   transient: true
   source: RabbitMQ documentation, Clustering Guide
   example: '** Connection attempt from node ''rabbit@q-2'' rejected. Invalid challenge reply. **'
@@ -223,7 +219,6 @@
     - Invalid challenge reply
     - TCP connection succeeded but Erlang distribution failed
   run: mqctl doctor {name}
-  risk: none
   transient: true
   source: RabbitMQ documentation, Clustering Guide
   example: '* TCP connection succeeded but Erlang distribution failed'
@@ -244,7 +239,6 @@
     - contents do not match RABBITMQ_ERLANG_COOKIE
   run: mqctl doctor {name}
   remark: prints the exact fix
-  risk: none
   further_reading: docker-library/rabbitmq issues 318, 571
   example: Cookie file /var/lib/rabbitmq/.erlang.cookie must be accessible by owner only
 
@@ -273,7 +267,6 @@
     - schema_upgrade_lock
     - previous_upgrade_failed
   run: mqctl recover {name}
-  risk: none
   source: RabbitMQ 3.x, `rabbit_upgrade`
   example: throw:{error,previous_upgrade_failed}
 
@@ -285,7 +278,6 @@
     - '`(?<feature>\w+)`: can''t deny deprecated feature'
     - failed_to_deny_deprecated_features,\[(?<features>[^\]]*)\]
   run: mqctl doctor {name}
-  risk: none
   further_reading: RabbitMQ documentation, Deprecated Features
   example: 'Error during startup: {error,{failed_to_deny_deprecated_features,[transient_nonexcl_queues]}}'
 
@@ -367,7 +359,6 @@
     - '(?<key>\w[\w.$-]*) invalid, file does not exist'
   fix: mount the file, or remove `{key}` from {conf}
   computed: edit-configuration
-  risk: none
   source: cuttlefish, `cuttlefish_error`
   further_reading: rabbitmq-server, `rabbit_prelaunch_conf`
   example: ssl_options.certfile invalid, file does not exist or cannot be read by the node
@@ -379,7 +370,6 @@
     - '(?<key>\w[\w.$-]*) invalid, PEM file does not exist'
   fix: mount a PEM file there, or correct `{key}` in {conf}
   computed: edit-configuration
-  risk: none
   source: rabbitmq-server, `rabbit.schema`; cuttlefish, `cuttlefish_error`
   example: definitions.tls.certfile invalid, PEM file does not exist, cannot be read, or does not contain valid PEM-encoded X.509 certificate or private key data
 
@@ -390,7 +380,6 @@
     - '\{options,\{(?<key>\w*file),\{?"(?<file>[^"]+)".*enoent'
   fix: mount the file, or correct `{key}` in {conf}
   computed: edit-configuration
-  risk: none
   further_reading: Erlang/OTP, `ssl`
   example: '{options,{certfile,"/tls/tls.crt",{error,enoent}}}'
 
@@ -401,7 +390,6 @@
     - Syntax error in (?<file>\S+) after line (?<line>[0-9]+)
   fix: correct that line in {conf}
   computed: edit-configuration
-  risk: none
   source: cuttlefish, `cuttlefish_error`
   further_reading: rabbitmq-server, `rabbit_prelaunch_conf`
   example: Syntax error in /etc/rabbitmq/rabbitmq.conf after line 3 column 1, parsing incomplete
@@ -413,7 +401,6 @@
     - '\bnot_json\b'
   fix: correct the `load_definitions` file
   computed: edit
-  risk: none
   source: rabbitmq-server, `rabbit_definitions`
   example: 'Error during startup: {error,not_json}'
 
@@ -424,7 +411,6 @@
     - no_such_(?<kind>user|vhost),<<\\?"(?<key>[^"\\]+)
   fix: add the {kind} `{key}` to the `load_definitions` file
   computed: edit
-  risk: none
   source: rabbitmq-server, `rabbit_definitions`
   example: 'Error during startup: {error,{no_such_vhost,<<"shop">>}}'
 
@@ -435,7 +421,6 @@
     - is not a valid (?<key>maximum length|message TTL|queue expiry|delivery limit)
   fix: write it as an integer in the `load_definitions` file
   computed: edit
-  risk: none
   source: rabbitmq-server, `rabbit_policies`
   example: '1.073741824e+09 is not a valid maximum length in bytes'
 
@@ -448,7 +433,6 @@
   fix: correct the `load_definitions` file
   computed: edit
   minor: true
-  risk: none
   source: rabbitmq-server, `rabbit_definitions`
   example: exit:{amqp_error,precondition_failed,"invalid arg",none}
 
@@ -459,17 +443,14 @@
     - '(?:plugins_not_found|missing_dependencies),\s*\[:?(?<key>\w+)'
   fix: remove `{key}` from the plugins, or use an image that contains it
   computed: edit
-  risk: none
   source: rabbitmq-server, `rabbit_plugins`
   example: 'Error during startup: {error,{missing_dependencies,[rabbitmq_top],[]}}'
 
 - cause: a broker cannot load the plugin `{key}`, which may have been built for a newer Erlang
   code: NOT-READY
-  origin: pasted
   patterns:
     - 'Failed to enable plugin "(?<key>\w+)": it may have been built with'
   fix: use a build of `{key}` that matches this RabbitMQ version
-  risk: none
   source: rabbitmq-server, `rabbit_plugins`
   example: 'Failed to enable plugin "rabbitmq_top": it may have been built with an incompatible (more recent?) version of Erlang'
 
@@ -480,7 +461,6 @@
     - 'error: (?<key>RABBITMQ_\w+) is set but deprecated'
   fix: remove `{key}` from the environment, and use {conf} instead
   computed: remove-variable
-  risk: none
   source: docker-library/rabbitmq, `docker-entrypoint.sh`
   example: 'error: RABBITMQ_VM_MEMORY_HIGH_WATERMARK is set but deprecated'
 
@@ -495,7 +475,6 @@
     - exec format error
   fix: if the architecture is wrong, use an image built for the nodes' architecture
   computed: edit
-  risk: none
   further_reading: Linux, `execve`, the error ENOEXEC
   example: 'exec /usr/local/bin/docker-entrypoint.sh: exec format error'
 
@@ -506,17 +485,14 @@
     - '/opt/bitnami/scripts/\S+\.sh: [Nn]o such file'
   fix: use an image that was built for this chart, such as bitnamilegacy/rabbitmq
   computed: edit
-  risk: none
   further_reading: Bitnami's chart, the `prepare-plugins-dir` init container
   example: '/bin/bash: line 3: /opt/bitnami/scripts/liblog.sh: No such file or directory'
 
 - cause: a broker cannot decrypt a configuration value
   code: NOT-READY
-  origin: pasted
   patterns:
     - Error while decrypting key|Missing passphrase or missing passphrase read method
   fix: check the encrypted value and the `config_entry_decoder` settings
-  risk: none
   source: rabbitmq-server, `rabbit_prelaunch_errors`
   example: Error while decrypting key 'default_pass'. Please check encrypted value, passphrase, and encryption configuration
 
@@ -535,7 +511,6 @@
   fix: change the port in {conf}, or remove the container that is using it
   computed: edit-configuration
   minor: true
-  risk: none
   source: rabbitmq-server, `rabbit_prelaunch_errors`
   example: 'ERROR: could not bind to distribution port 25672 on host q-0.'
 
@@ -546,7 +521,6 @@
     - Cookie file (?<file>\S+) is of type directory
   fix: use `subPath` to mount the Secret key as a file
   computed: edit
-  risk: none
   source: Erlang/OTP, `auth`
   example: Cookie file /var/lib/rabbitmq/.erlang.cookie is of type directory
 
@@ -557,7 +531,6 @@
     - table_attributes_mismatch
   fix: go back to the previous version
   computed: previous-version
-  risk: none
   further_reading: RabbitMQ documentation, Upgrading RabbitMQ
   example: '{error,{schema_integrity_check_failed,[{table_attributes_mismatch,rabbit_user,[],[]}]}}'
 
@@ -570,7 +543,6 @@
   patterns:
     - all_mnesia_nodes_must_run
   run: mqctl recover {name}
-  risk: none
   transient: true
   source: seen with RabbitMQ 4.3.6
   example: 'Error during startup: {error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}'
@@ -602,7 +574,6 @@
     - '\{incompatible_feature_flags,\s*\{badrpc'
   run: kubectl delete pod {pod}
   remark: restarts it without waiting for the backoff
-  risk: none
   transient: true
   further_reading: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: error:{case_clause,{error,{node_not_running,'rabbit@q-1'}}}
@@ -613,7 +584,6 @@
   patterns:
     - Bad cookie in table definition
   run: mqctl recover {name} --evidence-only
-  risk: none
   further_reading: StackStorm/stackstorm-k8s issue 378
   example: 'Failed to merge schema: Bad cookie in table definition rabbit_user'
 
@@ -624,7 +594,6 @@
     - '(Failed to fetch a list of nodes from Kubernetes API|Failed to get nodes from k8s)\s*[:-]\s*"?403'
   fix: give it a Role with access to endpoints
   computed: allow-discovery
-  risk: none
   further_reading: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: 'Failed to fetch a list of nodes from Kubernetes API: 403'
 
@@ -635,7 +604,6 @@
     - '(Failed to fetch a list of nodes from Kubernetes API|Failed to get nodes from k8s)\s*[:-]\s*"?404'
   fix: correct `cluster_formation.k8s.service_name` in {conf}
   computed: edit-configuration
-  risk: none
   further_reading: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: 'Failed to fetch a list of nodes from Kubernetes API: 404'
 
@@ -650,7 +618,6 @@
     - '(Failed to fetch a list of nodes from Kubernetes API|Failed to get nodes from k8s)\s*[:-]\s*"?'
     - failed_connect,\[\{to_address,\{\W+kubernetes\.default
   fix: check that NetworkPolicies and the service mesh let the pods reach the API server
-  risk: none
   transient: true
   further_reading: RabbitMQ documentation, Cluster Formation and Peer Discovery
   example: 'Failed to fetch a list of nodes from Kubernetes API: 503'
@@ -668,7 +635,6 @@
   fix: if the pod's spec makes that path read-only, mount a writable volume there
   computed: writable-root
   minor: true
-  risk: none
   further_reading: rabbitmq-server issue 3435; docker-library/rabbitmq issue 474
   example: 'touch: cannot touch ''/etc/rabbitmq/rabbitmq.conf'': Read-only file system'
 
@@ -683,7 +649,6 @@
     - Cannot (re)?allocate [0-9]+ bytes
   fix: if the requested size is plausible, raise the memory limit
   computed: more-memory
-  risk: none
   source: Erlang/OTP, `erl_alloc`
   further_reading: rabbitmq-server issue 39
   example: 'eheap_alloc: Cannot allocate 1048576 bytes of memory (of type "heap").'
@@ -696,7 +661,6 @@
   fix: keep the node's default open file limit
   computed: open-files
   minor: true
-  risk: none
   further_reading: bitnami/charts issues 19294, 27048
   example: 'ulimit: open files: cannot modify limit: Operation not permitted'
 
@@ -707,7 +671,6 @@
     - (during startup|exited with reason).*(\bemfile\b|too many open files)
   fix: raise the open file limit
   computed: more-open-files
-  risk: none
   further_reading: rabbitmq-server issue 1670
   example: 'Error during startup: {error,emfile}'
 
@@ -723,7 +686,6 @@
   fix: set `runAsUser` to the broker's user, so that the script doesn't need to
   computed: numeric-user
   minor: true
-  risk: none
   source: seen with the official image's entry point and `drop [ALL]`
   example: "chown: changing ownership of '/var/lib/rabbitmq': Operation not permitted"
 
@@ -736,7 +698,6 @@
   fix: set `fsGroup` to the broker's group
   computed: writable-volume
   minor: true
-  risk: none
   further_reading: rabbitmq-server issues 1779, 8092
   example: 'mkdir: cannot create directory ''/var/lib/rabbitmq/mnesia'': Permission denied'
 
@@ -814,7 +775,6 @@
 
 - cause: the broker is force-booted every time it starts
   code: FORCEBOOT-ON
-  origin: pasted
   name: forced-boot
   patterns:
     - Forcing node to start\.\.\.
@@ -838,6 +798,5 @@
   fix: set the chart value `image.debug` to true, which shows the log of the next attempt
   computed: edit
   minor: true
-  risk: none
   source: Bitnami's RabbitMQ image, `librabbitmq.sh`
   example: "ERROR ==> Couldn't start RabbitMQ in background."
