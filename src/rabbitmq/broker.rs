@@ -43,143 +43,103 @@ const UNREACHABLE: i32 = 69;
 const FUNCTION_FAILED: i32 = 70;
 const TIMED_OUT: i32 = 124;
 
-/// A function that mqctl calls in a broker. Its Erlang module documents the input and result.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
-pub enum Function {
-    #[strum(serialize = "mqctl_status:read")]
-    ReadStatus,
-    #[strum(serialize = "mqctl_queues:list")]
-    ListQueues,
-    #[strum(serialize = "mqctl_clients:list")]
-    ListClients,
-    #[strum(serialize = "mqctl_dead_letters:at_risk")]
-    ListDeadLetterRisks,
-    #[strum(serialize = "mqctl_traffic:sample")]
-    SampleTraffic,
-    #[strum(serialize = "mqctl_contents:read")]
-    ReadContents,
-    #[strum(serialize = "mqctl_activity:sample")]
-    SampleActivity,
-    #[strum(serialize = "mqctl_connections:close")]
-    CloseConnections,
+/// Defines [`Function`] from a table that groups the functions by [`Kind`].
+macro_rules! functions {
+    ($($kind:ident { $($variant:ident = $name:literal,)* })*) => {
+        /// A function that mqctl calls in a broker. Its Erlang module documents the input and
+        /// result.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
+        pub enum Function {
+            $($($variant,)*)*
+        }
 
-    #[strum(serialize = "mqctl_credentials:disclose")]
-    DiscloseCredentials,
-    #[strum(serialize = "mqctl_credentials:change_password")]
-    ChangePassword,
-    #[strum(serialize = "mqctl_credentials:open_users")]
-    ListOpenUsers,
-    #[strum(serialize = "mqctl_tls:log_in")]
-    LogInOverTls,
-    #[strum(serialize = "mqctl_service:measure")]
-    MeasureService,
-    #[strum(serialize = "mqctl_effective:read")]
-    ReadEffectiveSetup,
+        impl Function {
+            /// `MODULE:FUNCTION`.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $($(Self::$variant => $name,)*)*
+                }
+            }
 
-    #[strum(serialize = "mqctl_users:read")]
-    ReadUsers,
-    #[strum(serialize = "mqctl_users:write")]
-    WriteUsers,
-    #[strum(serialize = "mqctl_users:delete")]
-    DeleteUsers,
+            fn kind(self) -> Kind {
+                match self {
+                    $($(Self::$variant)|* => Kind::$kind,)*
+                }
+            }
+        }
+    };
+}
 
-    #[strum(serialize = "mqctl_messages:find")]
-    FindQueues,
-    #[strum(serialize = "mqctl_messages:peek")]
-    PeekMessages,
-    #[strum(serialize = "mqctl_messages:purge")]
-    PurgeQueue,
-    #[strum(serialize = "mqctl_move:move")]
-    MoveMessages,
-    #[strum(serialize = "mqctl_origins:list")]
-    ListOrigins,
-
-    #[strum(serialize = "mqctl_definitions:export")]
-    ExportDefinitions,
-    #[strum(serialize = "mqctl_definitions:import")]
-    ImportDefinitions,
-    #[strum(serialize = "mqctl_definitions:find_refused")]
-    FindRefusedDefinition,
-    #[strum(serialize = "mqctl_definitions:delete")]
-    DeleteDefinitions,
-
-    #[strum(serialize = "mqctl_migration:inventory")]
-    ReadInventory,
-    #[strum(serialize = "mqctl_migration:create_user")]
-    CreateMigrationUser,
-    #[strum(serialize = "mqctl_migration:delete_user")]
-    DeleteMigrationUser,
-    #[strum(serialize = "mqctl_migration:create_shovels")]
-    CreateShovels,
-    #[strum(serialize = "mqctl_migration:delete_shovels")]
-    DeleteShovels,
-
-    #[strum(serialize = "mqctl_data_id:write")]
-    WriteDataId,
-    #[strum(serialize = "mqctl_backup:describe")]
-    DescribeData,
-    #[strum(serialize = "mqctl_backup:count")]
-    CountMessages,
-    #[strum(serialize = "mqctl_backup:arm_watchdog")]
-    ArmWatchdog,
-    #[strum(serialize = "mqctl_watchdog:renew")]
-    RenewWatchdog,
-    #[strum(serialize = "mqctl_backup:disconnect")]
-    DisconnectClients,
-    #[strum(serialize = "mqctl_backup:stop")]
-    StopBroker,
-    #[strum(serialize = "mqctl_backup:start")]
-    StartBroker,
-    #[strum(serialize = "mqctl_backup:await_leaders")]
-    AwaitLeaders,
-    #[strum(serialize = "mqctl_holds:hold")]
-    HoldVhosts,
-    #[strum(serialize = "mqctl_holds:release")]
-    ReleaseVhosts,
-
-    #[strum(serialize = "mqctl_members:place")]
-    PlaceMembers,
-    #[strum(serialize = "mqctl_members:leave")]
-    LeaveCluster,
-    #[strum(serialize = "mqctl_members:forget")]
-    ForgetBroker,
-    #[strum(serialize = "mqctl_members:join")]
-    JoinCluster,
-    #[strum(serialize = "mqctl_survivors:boot")]
-    BootSurvivors,
-    #[strum(serialize = "mqctl_survivors:queues")]
-    LocateQueues,
-    #[strum(serialize = "mqctl_survivors:take_over")]
-    TakeOverQueues,
-    #[strum(serialize = "mqctl_fence:close")]
-    CloseFence,
-    #[strum(serialize = "mqctl_fence:lift")]
-    LiftFence,
-    #[strum(serialize = "mqctl_fence:answering")]
-    FindAnswering,
-    #[strum(serialize = "mqctl_streams:verify")]
-    VerifyStreams,
-    #[strum(serialize = "mqctl_members:sizes_to_restore")]
-    SizesToRestore,
-    #[strum(serialize = "mqctl_repair:repair")]
-    RepairQueues,
-
-    #[strum(serialize = "mqctl_cluster:evidence")]
-    ReadEvidence,
-    #[strum(serialize = "mqctl_cluster:await_safe_to_stop")]
-    AwaitSafeToStop,
-    #[strum(serialize = "mqctl_cluster:force_load")]
-    ForceLoad,
-    #[strum(serialize = "mqctl_cluster:require_forgotten")]
-    RequireForgotten,
-    #[strum(serialize = "mqctl_cluster:register_projections")]
-    RegisterProjections,
-    #[strum(serialize = "mqctl_cluster:write_to_khepri")]
-    WriteToKhepri,
-    #[strum(serialize = "mqctl_khepri_migration:settle")]
-    SettleKhepriMigration,
-    #[strum(serialize = "mqctl_khepri_migration:load_mnesia")]
-    LoadMnesia,
+functions! {
+    Read {
+        ReadStatus = "mqctl_status:read",
+        ListQueues = "mqctl_queues:list",
+        ListClients = "mqctl_clients:list",
+        ListDeadLetterRisks = "mqctl_dead_letters:at_risk",
+        SampleTraffic = "mqctl_traffic:sample",
+        ReadContents = "mqctl_contents:read",
+        SampleActivity = "mqctl_activity:sample",
+        DiscloseCredentials = "mqctl_credentials:disclose",
+        ListOpenUsers = "mqctl_credentials:open_users",
+        LogInOverTls = "mqctl_tls:log_in",
+        MeasureService = "mqctl_service:measure",
+        ReadEffectiveSetup = "mqctl_effective:read",
+        ReadUsers = "mqctl_users:read",
+        FindQueues = "mqctl_messages:find",
+        PeekMessages = "mqctl_messages:peek",
+        ListOrigins = "mqctl_origins:list",
+        ExportDefinitions = "mqctl_definitions:export",
+        ReadInventory = "mqctl_migration:inventory",
+        DescribeData = "mqctl_backup:describe",
+        CountMessages = "mqctl_backup:count",
+        RenewWatchdog = "mqctl_watchdog:renew",
+        LocateQueues = "mqctl_survivors:queues",
+        FindAnswering = "mqctl_fence:answering",
+        ReadEvidence = "mqctl_cluster:evidence",
+        AwaitSafeToStop = "mqctl_cluster:await_safe_to_stop",
+        RequireForgotten = "mqctl_cluster:require_forgotten",
+    }
+    RepeatableChange {
+        ChangePassword = "mqctl_credentials:change_password",
+        WriteUsers = "mqctl_users:write",
+        DeleteUsers = "mqctl_users:delete",
+        ImportDefinitions = "mqctl_definitions:import",
+        FindRefusedDefinition = "mqctl_definitions:find_refused",
+        DeleteDefinitions = "mqctl_definitions:delete",
+        CreateMigrationUser = "mqctl_migration:create_user",
+        DeleteMigrationUser = "mqctl_migration:delete_user",
+        CreateShovels = "mqctl_migration:create_shovels",
+        DeleteShovels = "mqctl_migration:delete_shovels",
+        WriteDataId = "mqctl_data_id:write",
+        ArmWatchdog = "mqctl_backup:arm_watchdog",
+        DisconnectClients = "mqctl_backup:disconnect",
+        StopBroker = "mqctl_backup:stop",
+        StartBroker = "mqctl_backup:start",
+        AwaitLeaders = "mqctl_backup:await_leaders",
+        HoldVhosts = "mqctl_holds:hold",
+        ReleaseVhosts = "mqctl_holds:release",
+        PlaceMembers = "mqctl_members:place",
+        LeaveCluster = "mqctl_members:leave",
+        ForgetBroker = "mqctl_members:forget",
+        JoinCluster = "mqctl_members:join",
+        BootSurvivors = "mqctl_survivors:boot",
+        TakeOverQueues = "mqctl_survivors:take_over",
+        CloseFence = "mqctl_fence:close",
+        LiftFence = "mqctl_fence:lift",
+        VerifyStreams = "mqctl_streams:verify",
+        SizesToRestore = "mqctl_members:sizes_to_restore",
+        RepairQueues = "mqctl_repair:repair",
+        ForceLoad = "mqctl_cluster:force_load",
+        RegisterProjections = "mqctl_cluster:register_projections",
+        WriteToKhepri = "mqctl_cluster:write_to_khepri",
+        SettleKhepriMigration = "mqctl_khepri_migration:settle",
+        LoadMnesia = "mqctl_khepri_migration:load_mnesia",
+    }
+    UnrepeatableChange {
+        CloseConnections = "mqctl_connections:close",
+        PurgeQueue = "mqctl_messages:purge",
+        MoveMessages = "mqctl_move:move",
+    }
 }
 
 #[derive(PartialEq, Eq, IntoStaticStr)]
@@ -195,84 +155,9 @@ enum Kind {
 }
 
 impl Function {
-    /// `MODULE:FUNCTION`.
-    pub fn name(self) -> &'static str {
-        self.into()
-    }
-
     /// Whether it's safe to call the function again after its reply was lost.
     pub fn is_repeatable(self) -> bool {
         self.kind() != Kind::UnrepeatableChange
-    }
-
-    fn kind(self) -> Kind {
-        match self {
-            Self::ReadStatus
-            | Self::ListQueues
-            | Self::ListClients
-            | Self::SampleTraffic
-            | Self::DiscloseCredentials
-            | Self::ListOpenUsers
-            | Self::LogInOverTls
-            | Self::MeasureService
-            | Self::ReadEffectiveSetup
-            | Self::ReadUsers
-            | Self::FindQueues
-            | Self::PeekMessages
-            | Self::ListOrigins
-            | Self::ExportDefinitions
-            | Self::ReadInventory
-            | Self::DescribeData
-            | Self::CountMessages
-            | Self::RenewWatchdog
-            | Self::ListDeadLetterRisks
-            | Self::ReadContents
-            | Self::SampleActivity
-            | Self::ReadEvidence
-            | Self::AwaitSafeToStop
-            | Self::LocateQueues
-            | Self::FindAnswering
-            | Self::RequireForgotten => Kind::Read,
-
-            Self::ChangePassword
-            | Self::WriteUsers
-            | Self::DeleteUsers
-            | Self::ImportDefinitions
-            | Self::FindRefusedDefinition
-            | Self::DeleteDefinitions
-            | Self::CreateMigrationUser
-            | Self::DeleteMigrationUser
-            | Self::CreateShovels
-            | Self::DeleteShovels
-            | Self::WriteDataId
-            | Self::ArmWatchdog
-            | Self::DisconnectClients
-            | Self::StopBroker
-            | Self::StartBroker
-            | Self::AwaitLeaders
-            | Self::HoldVhosts
-            | Self::ReleaseVhosts
-            | Self::PlaceMembers
-            | Self::LeaveCluster
-            | Self::ForgetBroker
-            | Self::JoinCluster
-            | Self::BootSurvivors
-            | Self::TakeOverQueues
-            | Self::CloseFence
-            | Self::LiftFence
-            | Self::VerifyStreams
-            | Self::SizesToRestore
-            | Self::RepairQueues
-            | Self::ForceLoad
-            | Self::RegisterProjections
-            | Self::SettleKhepriMigration
-            | Self::LoadMnesia
-            | Self::WriteToKhepri => Kind::RepeatableChange,
-
-            Self::CloseConnections | Self::PurgeQueue | Self::MoveMessages => {
-                Kind::UnrepeatableChange
-            }
-        }
     }
 
     /// `input` must be a JSON object. The call has a time limit of 25 seconds.
