@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::ProfileField;
-use super::hints::{HintValues, LintFixes};
+use super::hints::{ChartSetting, HintValues};
 use super::table::{
     DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, OverrideValue,
     PasswordRule, PluginFormat, Reserved, ShortcutValues, VolumePaths, key, repository, reserved,
@@ -183,31 +183,42 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         variables: Some("extraEnvVars"),
         amqp_service_port: NEW,
         extra_ports: (&["service", "extraPorts"], Some("targetPort")),
-        fixes: LintFixes {
-            parallel: Some("podManagementPolicy: Parallel"),
-            rolling_update: Some("updateStrategy: {type: RollingUpdate}"),
-            volume: Some("persistence: {enabled: true}"),
-            peer_discovery: Some("clustering: {enabled: true}"),
-            liveness_delay: Some("livenessProbe: {initialDelaySeconds: #}"),
-            startup_failures: Some("startupProbe: {failureThreshold: #}"),
-            retain_when_deleted: Some(
+        fixes: &[
+            (ChartSetting::Parallel, "podManagementPolicy: Parallel"),
+            (ChartSetting::RollingUpdate, "updateStrategy: {type: RollingUpdate}"),
+            (ChartSetting::Volume, "persistence: {enabled: true}"),
+            (ChartSetting::PeerDiscovery, "clustering: {enabled: true}"),
+            (ChartSetting::LivenessDelay, "livenessProbe: {initialDelaySeconds: #}"),
+            (ChartSetting::StartupFailures, "startupProbe: {failureThreshold: #}"),
+            (
+                ChartSetting::RetainWhenDeleted,
                 "persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain}",
             ),
-            retain_when_scaled: Some("persistentVolumeClaimRetentionPolicy: {whenScaled: Retain}"),
-            grace_period: Some("terminationGracePeriodSeconds: #"),
-            disruption_budget: Some("pdb: {create: true, minAvailable: \"\", maxUnavailable: 1}"),
-            memory_limit: Some("resources: {limits: {memory: 1Gi}}"),
-            certificate: Some("auth: {tls: {enabled: true, existingSecret: NAME}}"),
-            internal_ports: Some("service: {distPortEnabled: false, epmdPortEnabled: false}"),
-            discovery_role: Some("rbac: {create: true}"),
-            no_force_boot: Some("clustering: {forceBoot: false}"),
-            no_ulimit: Some("ulimitNofiles: \"\""),
-            open_files: Some("ulimitNofiles: \"#\""),
-            port_for_liveness: Some(
+            (
+                ChartSetting::RetainWhenScaled,
+                "persistentVolumeClaimRetentionPolicy: {whenScaled: Retain}",
+            ),
+            (ChartSetting::GracePeriod, "terminationGracePeriodSeconds: #"),
+            (
+                ChartSetting::DisruptionBudget,
+                "pdb: {create: true, minAvailable: \"\", maxUnavailable: 1}",
+            ),
+            (ChartSetting::MemoryLimit, "resources: {limits: {memory: 1Gi}}"),
+            (ChartSetting::Certificate, "auth: {tls: {enabled: true, existingSecret: NAME}}"),
+            (
+                ChartSetting::InternalPorts,
+                "service: {distPortEnabled: false, epmdPortEnabled: false}",
+            ),
+            (ChartSetting::DiscoveryRole, "rbac: {create: true}"),
+            (ChartSetting::NoForceBoot, "clustering: {forceBoot: false}"),
+            (ChartSetting::NoUlimit, "ulimitNofiles: \"\""),
+            (ChartSetting::OpenFiles, "ulimitNofiles: \"#\""),
+            (
+                ChartSetting::PortForLiveness,
                 "customLivenessProbe: {tcpSocket: {port: #}, initialDelaySeconds: 600}",
             ),
-            port_for_readiness: Some("customReadinessProbe: {tcpSocket: {port: #}}"),
-        },
+            (ChartSetting::PortForReadiness, "customReadinessProbe: {tcpSocket: {port: #}}"),
+        ],
     },
     translation: TRANSLATED,
 };

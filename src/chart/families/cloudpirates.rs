@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 
 use super::ProfileField;
-use super::hints::{HintValues, LintFixes};
+use super::hints::{ChartSetting, HintValues};
 use super::table::{
     DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, OverrideValue,
     PluginFormat, Reserved, ShortcutValues, VolumePaths, key, repository, reserved,
@@ -141,32 +141,27 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         variables: Some("extraEnvVars"),
         amqp_service_port: NONE,
         extra_ports: (&["extraPorts"], Some("containerPort")),
-        fixes: LintFixes {
-            parallel: Some("podManagementPolicy: Parallel"),
-            rolling_update: None,
-            volume: Some("persistence: {enabled: true}"),
-            peer_discovery: Some("peerDiscoveryK8sPlugin: {enabled: true}"),
-            liveness_delay: Some("livenessProbe: {initialDelaySeconds: #}"),
-            startup_failures: None,
-            retain_when_deleted: Some(
+        fixes: &[
+            (ChartSetting::Parallel, "podManagementPolicy: Parallel"),
+            (ChartSetting::Volume, "persistence: {enabled: true}"),
+            (ChartSetting::PeerDiscovery, "peerDiscoveryK8sPlugin: {enabled: true}"),
+            (ChartSetting::LivenessDelay, "livenessProbe: {initialDelaySeconds: #}"),
+            (
+                ChartSetting::RetainWhenDeleted,
                 "persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain}",
             ),
-            retain_when_scaled: Some("persistentVolumeClaimRetentionPolicy: {whenScaled: Retain}"),
-            grace_period: None,
+            (
+                ChartSetting::RetainWhenScaled,
+                "persistentVolumeClaimRetentionPolicy: {whenScaled: Retain}",
+            ),
             // The chart takes these numbers as strings.
-            disruption_budget: Some(
+            (
+                ChartSetting::DisruptionBudget,
                 "pdb: {create: true, minAvailable: \"\", maxUnavailable: \"1\"}",
             ),
-            memory_limit: Some("resources: {limits: {memory: 1Gi}}"),
-            certificate: None,
-            internal_ports: None,
-            discovery_role: Some("rbac: {create: true}"),
-            no_force_boot: None,
-            no_ulimit: None,
-            open_files: None,
-            port_for_liveness: None,
-            port_for_readiness: None,
-        },
+            (ChartSetting::MemoryLimit, "resources: {limits: {memory: 1Gi}}"),
+            (ChartSetting::DiscoveryRole, "rbac: {create: true}"),
+        ],
     },
     translation: TRANSLATED,
 };

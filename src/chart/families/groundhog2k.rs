@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 
 use super::ProfileField;
-use super::hints::{HintValues, LintFixes};
+use super::hints::{ChartSetting, HintValues};
 use super::table::{
     DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, OverrideValue, PluginFormat, Reserved,
     ShortcutValues, VolumePaths, key, repository, reserved,
@@ -143,27 +143,18 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         variables: Some("env"),
         amqp_service_port: NONE,
         extra_ports: (&["extraServices"], Some("containerPort")),
-        fixes: LintFixes {
-            parallel: Some("podManagementPolicy: Parallel"),
-            rolling_update: Some("updateStrategyType: RollingUpdate"),
-            volume: Some("storage: {requestedSize: 8Gi}"),
-            peer_discovery: Some("k8sPeerDiscoveryPlugin: {enabled: true}"),
-            liveness_delay: Some("livenessProbe: {initialDelaySeconds: #}"),
-            startup_failures: Some("startupProbe: {failureThreshold: #}"),
-            retain_when_deleted: None,
-            retain_when_scaled: None,
-            grace_period: Some("terminationGracePeriodSeconds: #"),
-            disruption_budget: Some("podDisruptionBudget: {maxUnavailable: 1}"),
-            memory_limit: Some("resources: {limits: {memory: 1Gi}}"),
-            certificate: None,
-            internal_ports: None,
-            discovery_role: Some("rbac: {create: true}"),
-            no_force_boot: None,
-            no_ulimit: None,
-            open_files: None,
-            port_for_liveness: None,
-            port_for_readiness: None,
-        },
+        fixes: &[
+            (ChartSetting::Parallel, "podManagementPolicy: Parallel"),
+            (ChartSetting::RollingUpdate, "updateStrategyType: RollingUpdate"),
+            (ChartSetting::Volume, "storage: {requestedSize: 8Gi}"),
+            (ChartSetting::PeerDiscovery, "k8sPeerDiscoveryPlugin: {enabled: true}"),
+            (ChartSetting::LivenessDelay, "livenessProbe: {initialDelaySeconds: #}"),
+            (ChartSetting::StartupFailures, "startupProbe: {failureThreshold: #}"),
+            (ChartSetting::GracePeriod, "terminationGracePeriodSeconds: #"),
+            (ChartSetting::DisruptionBudget, "podDisruptionBudget: {maxUnavailable: 1}"),
+            (ChartSetting::MemoryLimit, "resources: {limits: {memory: 1Gi}}"),
+            (ChartSetting::DiscoveryRole, "rbac: {create: true}"),
+        ],
     },
     translation: TRANSLATED,
 };

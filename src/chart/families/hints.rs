@@ -25,42 +25,45 @@ pub(crate) struct HintValues {
     /// The list that adds a Service port. An entry has a `name`, a `port`, and this key for the
     /// broker's port.
     pub(crate) extra_ports: (Path, Option<&'static str>),
-    pub(crate) fixes: LintFixes,
+    /// The settings that the chart has values for, as YAML to put inside `values: {…}`. `#` is a
+    /// placeholder for a number that the rule computes.
+    pub(crate) fixes: &'static [(ChartSetting, &'static str)],
 }
 
-/// The values that fix `diagnosis::lint` warnings, as YAML to put inside `values: {…}`. `#` is a
-/// placeholder for a number that the rule computes.
-#[derive(Debug)]
-pub(crate) struct LintFixes {
+/// A setting that each chart spells differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChartSetting {
     /// Creates all pods at the same time.
-    pub(crate) parallel: Option<&'static str>,
+    Parallel,
+    InOrder,
     /// Rolls out changes one pod at a time.
-    pub(crate) rolling_update: Option<&'static str>,
-    pub(crate) volume: Option<&'static str>,
-    pub(crate) peer_discovery: Option<&'static str>,
+    RollingUpdate,
+    Volume,
+    PeerDiscovery,
     /// In seconds.
-    pub(crate) liveness_delay: Option<&'static str>,
+    LivenessDelay,
     /// The startup probe's failure threshold.
-    pub(crate) startup_failures: Option<&'static str>,
-    pub(crate) retain_when_deleted: Option<&'static str>,
-    pub(crate) retain_when_scaled: Option<&'static str>,
+    StartupFailures,
+    RetainWhenDeleted,
+    RetainWhenScaled,
     /// In seconds.
-    pub(crate) grace_period: Option<&'static str>,
-    pub(crate) disruption_budget: Option<&'static str>,
-    pub(crate) memory_limit: Option<&'static str>,
+    GracePeriod,
+    DisruptionBudget,
+    MemoryLimit,
     /// Uses an existing certificate instead of a generated one.
-    pub(crate) certificate: Option<&'static str>,
+    Certificate,
     /// Removes the epmd and Erlang distribution ports from the client Service.
-    pub(crate) internal_ports: Option<&'static str>,
+    InternalPorts,
     /// Lets the brokers list their peers through the Kubernetes API.
-    pub(crate) discovery_role: Option<&'static str>,
-    pub(crate) no_force_boot: Option<&'static str>,
+    DiscoveryRole,
+    NoForceBoot,
     /// Keeps the node's open file limit.
-    pub(crate) no_ulimit: Option<&'static str>,
-    pub(crate) open_files: Option<&'static str>,
+    NoUlimit,
+    OpenFiles,
     /// Replaces the probe with one that only connects to a port.
-    pub(crate) port_for_liveness: Option<&'static str>,
-    pub(crate) port_for_readiness: Option<&'static str>,
+    PortForStartup,
+    PortForLiveness,
+    PortForReadiness,
 }
 
 pub(crate) const BUILTIN_HINTS: HintValues = HintValues {
@@ -74,27 +77,12 @@ pub(crate) const BUILTIN_HINTS: HintValues = HintValues {
     variables: Some("extraEnv"),
     amqp_service_port: NONE,
     extra_ports: (&["service", "extraPorts"], None),
-    fixes: LintFixes {
-        parallel: None,
-        rolling_update: None,
-        volume: None,
-        peer_discovery: None,
-        liveness_delay: Some("livenessProbe: {enabled: false}"),
-        startup_failures: None,
-        retain_when_deleted: None,
-        retain_when_scaled: None,
-        grace_period: Some("terminationGracePeriodSeconds: #"),
-        disruption_budget: Some("podDisruptionBudget: {enabled: true, maxUnavailable: 1}"),
-        memory_limit: Some("resources: {limits: {memory: 1Gi}}"),
-        certificate: None,
-        internal_ports: None,
-        discovery_role: None,
-        no_force_boot: None,
-        no_ulimit: None,
-        open_files: None,
-        port_for_liveness: None,
-        port_for_readiness: None,
-    },
+    fixes: &[
+        (ChartSetting::LivenessDelay, "livenessProbe: {enabled: false}"),
+        (ChartSetting::GracePeriod, "terminationGracePeriodSeconds: #"),
+        (ChartSetting::DisruptionBudget, "podDisruptionBudget: {enabled: true, maxUnavailable: 1}"),
+        (ChartSetting::MemoryLimit, "resources: {limits: {memory: 1Gi}}"),
+    ],
 };
 
 impl HintValues {

@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 
 use super::ProfileField;
-use super::hints::{HintValues, LintFixes};
+use super::hints::{ChartSetting, HintValues};
 use super::table::{
     DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, PasswordRule,
     PluginFormat, Reserved, ShortcutValues, VolumePaths, key, repository, reserved,
@@ -121,29 +121,19 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         variables: None,
         amqp_service_port: NONE,
         extra_ports: (&["service", "extraPorts"], Some("targetPort")),
-        fixes: LintFixes {
-            parallel: Some("podManagementPolicy: Parallel"),
-            rolling_update: Some("updateStrategy: {type: RollingUpdate}"),
-            volume: Some("persistence: {enabled: true}"),
-            peer_discovery: None,
-            liveness_delay: Some("livenessProbe: {initialDelaySeconds: #}"),
-            startup_failures: None,
-            retain_when_deleted: None,
-            retain_when_scaled: None,
-            // The grace period is hard-coded.
-            grace_period: None,
-            // Its PodDisruptionBudget uses an API that Kubernetes 1.25 removed.
-            disruption_budget: None,
-            memory_limit: Some("resources: {limits: {memory: 1Gi}}"),
-            certificate: Some("rabbitmq: {tls: {enabled: true, existingSecret: NAME}}"),
-            internal_ports: None,
-            discovery_role: Some("rbacEnabled: true"),
-            no_force_boot: Some("forceBoot: {enabled: false}"),
-            no_ulimit: Some("rabbitmq: {setUlimitNofiles: false}"),
-            open_files: None,
-            port_for_liveness: None,
-            port_for_readiness: None,
-        },
+        // The grace period is hard-coded, and the PodDisruptionBudget uses an API that Kubernetes
+        // 1.25 removed.
+        fixes: &[
+            (ChartSetting::Parallel, "podManagementPolicy: Parallel"),
+            (ChartSetting::RollingUpdate, "updateStrategy: {type: RollingUpdate}"),
+            (ChartSetting::Volume, "persistence: {enabled: true}"),
+            (ChartSetting::LivenessDelay, "livenessProbe: {initialDelaySeconds: #}"),
+            (ChartSetting::MemoryLimit, "resources: {limits: {memory: 1Gi}}"),
+            (ChartSetting::Certificate, "rabbitmq: {tls: {enabled: true, existingSecret: NAME}}"),
+            (ChartSetting::DiscoveryRole, "rbacEnabled: true"),
+            (ChartSetting::NoForceBoot, "forceBoot: {enabled: false}"),
+            (ChartSetting::NoUlimit, "rabbitmq: {setUlimitNofiles: false}"),
+        ],
     },
     translation: TRANSLATED,
 };

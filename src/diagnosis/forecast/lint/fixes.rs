@@ -2,36 +2,9 @@
 
 use serde_json::Value;
 
-use crate::chart::families::hints::{HintValues, LintFixes};
+use crate::chart::families::hints::{ChartSetting, HintValues};
 use crate::diagnosis::finding::Fix;
 use crate::system::yaml;
-
-/// A setting that each chart spells differently. See [`LintFixes`] for descriptions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(test, derive(strum::VariantArray))]
-pub(crate) enum ChartSetting {
-    Parallel,
-    InOrder,
-    RollingUpdate,
-    Volume,
-    PeerDiscovery,
-    LivenessDelay,
-    StartupFailures,
-    RetainWhenDeleted,
-    RetainWhenScaled,
-    GracePeriod,
-    DisruptionBudget,
-    MemoryLimit,
-    Certificate,
-    InternalPorts,
-    DiscoveryRole,
-    NoForceBoot,
-    NoUlimit,
-    OpenFiles,
-    PortForStartup,
-    PortForLiveness,
-    PortForReadiness,
-}
 
 impl ChartSetting {
     /// The profile line if there is one, or an instruction in terms of the Kubernetes field.
@@ -65,30 +38,12 @@ impl ChartSetting {
     }
 
     pub(super) fn value(self, family: &str) -> Option<&'static str> {
-        let fixes: &LintFixes = &HintValues::of_family(family)?.fixes;
-        match self {
-            Self::Parallel => fixes.parallel,
-            Self::InOrder => fixes.parallel.and(Some("podManagementPolicy: OrderedReady")),
-            Self::RollingUpdate => fixes.rolling_update,
-            Self::Volume => fixes.volume,
-            Self::PeerDiscovery => fixes.peer_discovery,
-            Self::LivenessDelay => fixes.liveness_delay,
-            Self::StartupFailures => fixes.startup_failures,
-            Self::RetainWhenDeleted => fixes.retain_when_deleted,
-            Self::RetainWhenScaled => fixes.retain_when_scaled,
-            Self::GracePeriod => fixes.grace_period,
-            Self::DisruptionBudget => fixes.disruption_budget,
-            Self::MemoryLimit => fixes.memory_limit,
-            Self::Certificate => fixes.certificate,
-            Self::InternalPorts => fixes.internal_ports,
-            Self::DiscoveryRole => fixes.discovery_role,
-            Self::NoForceBoot => fixes.no_force_boot,
-            Self::NoUlimit => fixes.no_ulimit,
-            Self::OpenFiles => fixes.open_files,
-            Self::PortForStartup => None,
-            Self::PortForLiveness => fixes.port_for_liveness,
-            Self::PortForReadiness => fixes.port_for_readiness,
+        if self == Self::InOrder {
+            return Self::Parallel.value(family).and(Some("podManagementPolicy: OrderedReady"));
         }
+
+        let mut fixes = HintValues::of_family(family)?.fixes.iter();
+        fixes.find(|(setting, _)| *setting == self).map(|(_, value)| *value)
     }
 
     /// What to do when the chart has no known value for the setting.
@@ -122,8 +77,6 @@ impl ChartSetting {
 
 #[cfg(test)]
 mod tests {
-    use strum::VariantArray as _;
-
     use super::ChartSetting::{GracePeriod, LivenessDelay, Parallel, PeerDiscovery};
     use super::*;
     use crate::chart::ChartFamily;
@@ -135,8 +88,8 @@ mod tests {
 
     /// The lines for all settings that the family has a value for.
     fn lines(family: &str) -> impl Iterator<Item = String> {
-        let known = ChartSetting::VARIANTS.iter().filter(|setting| setting.value(family).is_some());
-        known.map(|setting| line(family, *setting, 7))
+        let known = HintValues::of_family(family).unwrap().fixes.iter();
+        known.map(|(setting, _)| line(family, *setting, 7))
     }
 
     #[test]

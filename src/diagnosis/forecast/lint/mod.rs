@@ -14,7 +14,7 @@ use crate::text::{Style, mqctl, text};
 use crate::ui::page::Page;
 use manifests::{LintedWorkload, RenderFix};
 
-pub(crate) use fixes::ChartSetting;
+pub(crate) use crate::chart::families::hints::ChartSetting;
 pub use manifests::Manifests;
 pub(crate) use probe::needs_booted_broker;
 pub(crate) use rules::{MIN_MEMORY, blank_member_risk, publishing, survived, tolerant_probe};

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::fixes::ChartSetting;
+use super::ChartSetting;
 use super::manifests::LintedWorkload;
 use super::probe::needs_booted_broker;
 use super::{images, startup};
