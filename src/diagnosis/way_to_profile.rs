@@ -49,7 +49,7 @@ impl Way {
             return if live.is_in_larger_release || chart.is_some_and(|it| !it.prefix.is_empty()) {
                 Self::SideBySide("is a subchart of a larger Helm release")
             } else if !is_embedded
-                && (live.has_operator || chart.is_some_and(|it| it.family().is_none()))
+                && (live.has_operator || chart.is_some_and(|it| it.family.is_none()))
             {
                 Self::UNKNOWN_CHART
             } else {

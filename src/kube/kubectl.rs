@@ -1,6 +1,7 @@
 //! Builds kubectl commands and parses their output. Functions that return a `CommandSpec` don't run
 //! anything; their comments describe what the command does.
 
+use std::fmt::Display;
 use std::path::Path;
 use std::time::Duration;
 
@@ -41,13 +42,7 @@ pub(crate) fn call_without_namespace(target: &Target, args: &[&str]) -> CommandS
 }
 
 fn call_with_flags(target: &Target, global_flags: &[&str], args: &[&str]) -> CommandSpec {
-    let mut words = Vec::new();
-    if let Some(file) = &target.kubeconfig {
-        words.extend(["--kubeconfig".to_owned(), file.display().to_string()]);
-    }
-    if let Some(context) = &target.context {
-        words.extend(["--context".to_owned(), context.clone()]);
-    }
+    let mut words = target.cluster_flags("--context");
     words.extend(global_flags.iter().chain(args).map(|&word| word.to_owned()));
 
     let subcommand = args.first().map(|&word| word.to_owned());
@@ -78,6 +73,10 @@ pub(super) fn view_config(target: &Target, flags: &[&str]) -> CommandSpec {
 /// Reads objects of any kind by name, such as `pod/q-0`. Only requires the `get` permission.
 pub fn get(target: &Target, names: &[String]) -> Query {
     Query::new(target, names.to_vec())
+}
+
+pub(crate) fn get_secrets(target: &Target, names: impl IntoIterator<Item = impl Display>) -> Query {
+    Query::new(target, names.into_iter().map(|name| format!("secret/{name}")).collect())
 }
 
 /// Reads all objects of these kinds that have the release label. If the pods don't carry that

@@ -50,6 +50,7 @@ impl Reason {
 
 /// The equivalent of a `kubectl get`. The functions in [`kubectl`] build these.
 #[derive(Clone, Debug, PartialEq)]
+#[must_use]
 pub struct Query {
     pub(super) target: Target,
     /// Objects such as `pod/q-0`, or kinds such as `pods`. Each takes one request.
@@ -71,7 +72,6 @@ impl Query {
     }
 
     /// `None` stands for all namespaces.
-    #[must_use]
     pub(crate) fn in_namespace(mut self, namespace: Option<&str>) -> Self {
         match namespace {
             Some(namespace) => namespace.clone_into(&mut self.target.namespace),
@@ -80,12 +80,10 @@ impl Query {
         self
     }
 
-    #[must_use]
     pub(crate) fn with_labels(self, selector: &str) -> Self {
         Self { labels: Some(selector.to_owned()), ..self }
     }
 
-    #[must_use]
     pub(crate) fn with_fields(self, selector: &str) -> Self {
         Self { fields: Some(selector.to_owned()), ..self }
     }

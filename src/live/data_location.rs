@@ -262,8 +262,7 @@ impl DataLocation {
 }
 
 fn volume(set: &StatefulSet, broker: &Container, pod: &str, directory: &str) -> Option<String> {
-    let mounts = broker.volume_mounts.iter().filter(|mount| mount.contains(directory));
-    let mount = mounts.max_by_key(|mount| mount.path().len())?;
+    let mount = broker.mount_of(directory)?;
 
     // A claim template takes precedence over a volume of the same name.
     let claim = if set.spec.claim_names().contains(&mount.name.as_str()) {

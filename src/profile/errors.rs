@@ -129,13 +129,7 @@ impl<'a> Diagnostics<'a> {
 
     /// Reports an error at a key that isn't allowed.
     pub(super) fn at_key(&mut self, path: &[&str], text: impl Into<String>) {
-        let place = self.document.key_place(path);
-        self.list.push(Diagnostic {
-            position: place,
-            path: dotted(path),
-            message: text.into(),
-            is_incomplete: false,
-        });
+        self.list.push(Diagnostic::at(self.document.key_place(path), path, text));
     }
 
     /// Reports an error at a value, replacing earlier errors there, which have the same cause.

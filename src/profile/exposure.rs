@@ -17,7 +17,7 @@ const IP_PATTERN: &str = concat!(
     "|[0-9a-fA-F.]*:[0-9a-fA-F:.]*)$",
 );
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 pub enum ServiceType {
     /// The cluster's load balancer assigns the Service its own address.
     LoadBalancer,
@@ -29,10 +29,7 @@ impl ServiceType {
     pub const ALL: [Self; 2] = [Self::LoadBalancer, Self::NodePort];
 
     pub fn name(self) -> &'static str {
-        match self {
-            Self::LoadBalancer => "LoadBalancer",
-            Self::NodePort => "NodePort",
-        }
+        self.into()
     }
 }
 

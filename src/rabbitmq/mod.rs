@@ -81,20 +81,19 @@ pub enum Detail {
 
 /// What to ask a broker in addition to its usual status.
 #[derive(Clone, Debug, Default)]
+#[must_use]
 pub struct StatusQuery {
     details: BTreeSet<Detail>,
     settings: BrokerSettings,
 }
 
 impl StatusQuery {
-    #[must_use]
     pub fn with(mut self, details: impl IntoIterator<Item = Detail>) -> Self {
         self.details.extend(details);
         self
     }
 
     /// Asks which plugins the broker is running, and which of these settings aren't in effect.
-    #[must_use]
     pub fn comparing(mut self, settings: BrokerSettings) -> Self {
         self.details.insert(Detail::Applications);
         if settings.has_settings() {

@@ -59,6 +59,7 @@ pub struct FailingClients {
 
 /// A current or predicted problem.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[must_use]
 pub struct Finding {
     pub code: ErrorCode,
     pub severity: Severity,
@@ -115,7 +116,6 @@ impl Finding {
     }
 
     /// Turns the finding into a warning, for example when the broker is still serving clients.
-    #[must_use]
     pub fn warning_if(mut self, is_warning: bool) -> Self {
         if is_warning {
             self.severity = Severity::Warning;
@@ -123,7 +123,6 @@ impl Finding {
         self
     }
 
-    #[must_use]
     pub fn subjects<S: Into<String>>(mut self, subjects: impl IntoIterator<Item = S>) -> Self {
         self.subjects = subjects.into_iter().map(Into::into).collect();
         self
@@ -174,19 +173,16 @@ impl Finding {
         self.subjects.iter().any(|subject| subject == pod)
     }
 
-    #[must_use]
     pub fn evidence(self, line: impl Into<String>) -> Self {
         self.evidence_lines([line])
     }
 
     /// An `Option` adds one line or none.
-    #[must_use]
     pub fn evidence_lines<S: Into<String>>(mut self, lines: impl IntoIterator<Item = S>) -> Self {
         self.evidence.extend(lines.into_iter().map(Into::into));
         self
     }
 
-    #[must_use]
     pub(crate) fn possible_causes<S: Into<String>>(
         mut self,
         causes: impl IntoIterator<Item = S>,
@@ -195,25 +191,21 @@ impl Finding {
         self
     }
 
-    #[must_use]
     pub fn fix(mut self, fix: Fix) -> Self {
         self.fix = fix;
         self
     }
 
     /// Sets what the fix loses beyond what its actions imply.
-    #[must_use]
     pub fn risk(self, loss: impl Into<String>) -> Self {
         self.with_risk(Risk::loss(loss))
     }
 
     /// Sets a remark on the risk of a fix that loses nothing beyond what its actions imply.
-    #[must_use]
     pub fn caution(self, caution: impl Into<String>) -> Self {
         self.with_risk(Risk::of_actions().caution(caution))
     }
 
-    #[must_use]
     pub(crate) fn with_risk(self, risk: Risk) -> Self {
         Self { risk, ..self }
     }

@@ -83,7 +83,7 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::AppStopped, title)
             .subjects(pods)
             .evidence("only the Erlang VM is running, probably after `rabbitmqctl stop_app`")
-            .fix(Fix::operation(mqctl!["recover", self.expected.profile]).note("starts it again"));
+            .fix(self.recover("starts it again"));
         Some(finding)
     }
 
@@ -98,10 +98,7 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::Maintenance, title)
             .subjects(pods)
             .evidence("`rabbitmq-upgrade drain` closed the listeners and all connections")
-            .fix(
-                Fix::operation(mqctl!["recover", self.expected.profile])
-                    .note("turns off maintenance mode"),
-            );
+            .fix(self.recover("turns off maintenance mode"));
         Some(finding)
     }
 
@@ -119,11 +116,10 @@ impl<'a> Health<'a> {
                 format!("{pod}: not listening on configured port {ports}")
             });
         let title = format!("{} refusing connections", pods_do(&pods, "is", "are"));
-        let finding =
-            Finding::error(ErrorCode::Listener, title).subjects(pods).evidence_lines(ports).fix(
-                Fix::operation(mqctl!["recover", self.expected.profile])
-                    .note("reopens the listeners"),
-            );
+        let finding = Finding::error(ErrorCode::Listener, title)
+            .subjects(pods)
+            .evidence_lines(ports)
+            .fix(self.recover("reopens the listeners"));
         Some(finding)
     }
 
@@ -176,7 +172,7 @@ impl<'a> Health<'a> {
             let finding = Finding::error(ErrorCode::DamagedData, title)
                 .subjects([pod])
                 .evidence_lines(damaged_files.iter().map(describe))
-                .fix(Fix::operation(mqctl!["recover", self.expected.profile]).note("keeps a copy"))
+                .fix(self.recover("keeps a copy"))
                 .with_risk(Risk::losses(losses));
             findings.push(finding);
         }

@@ -119,9 +119,7 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::MetadataStore, format!("Khepri {problem}"))
             .subjects(pods)
             .evidence("clients may be unable to declare queues or log in as a new user")
-            .fix(
-                Fix::operation(mqctl!["recover", self.expected.profile]).note("starts its members"),
-            );
+            .fix(self.recover("starts its members"));
         Some(finding)
     }
 
@@ -133,10 +131,7 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::MetadataStore, title)
             .subjects(self.pods_where(|serving| serving.unknown_queues > 0))
             .evidence("its Mnesia copy is incomplete, so it drops messages for these queues")
-            .fix(
-                Fix::operation(mqctl!["recover", self.expected.profile])
-                    .note("restarts that broker"),
-            );
+            .fix(self.recover("restarts that broker"));
         Some(finding)
     }
 
@@ -151,9 +146,7 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::StreamCoordinator, title)
             .subjects(pods)
             .evidence("stream consumers are rejected, and any stream that stops will stay down")
-            .fix(
-                Fix::operation(mqctl!["recover", self.expected.profile]).note("starts its members"),
-            );
+            .fix(self.recover("starts its members"));
         Some(finding)
     }
 

@@ -33,10 +33,8 @@ pub(super) fn any_unfinished(health: &Health<'_>) -> Vec<Finding> {
         |(_, answer): &(&str, &BrokerStatus)| answer.fenced.iter().flatten().count() > 0;
     if let Some((pod, _)) = health.running().find(is_fenced) {
         let title = format!("{pod} has given up on other brokers, but the record of that is gone");
-        let recover = Fix::operation(mqctl!["recover", health.expected.profile]);
-        return vec![
-            Finding::error(ErrorCode::GivenUp, title).fix(recover.note("holds them back again")),
-        ];
+        let fix = health.recover("holds them back again");
+        return vec![Finding::error(ErrorCode::GivenUp, title).fix(fix)];
     }
 
     let unfinished = health.state.unfinished_of(&health.expected.profile, &health.target.release);

@@ -5,7 +5,7 @@
 //! differently, but all pass the result to `Health::problems`.
 
 use crate::chart::ResourceNames;
-use crate::diagnosis::finding::Finding;
+use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
@@ -13,6 +13,7 @@ use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::SecretStore;
+use crate::text::mqctl;
 
 pub(crate) use brokers::{closed_vhosts, unused_database};
 pub(crate) use cluster::frozen;
@@ -129,6 +130,11 @@ impl<'a> Health<'a> {
 
     fn answer_of(&self, pod: &str) -> Option<&'a BrokerStatus> {
         self.answers.iter().find(|(name, _)| *name == pod).map(|(_, answer)| *answer)
+    }
+
+    /// The fix for what `mqctl recover` repairs, and what it does about it.
+    fn recover(&self, note: &str) -> Fix {
+        Fix::operation(mqctl!["recover", self.expected.profile]).note(note)
     }
 
     /// The brokers that have booted.

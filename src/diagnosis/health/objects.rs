@@ -7,10 +7,11 @@ use super::journal;
 use crate::diagnosis::finding::{Finding, Fix, pods_do};
 use crate::error::code::ErrorCode;
 use crate::kube::kubeconfig;
+use crate::kube::objects::selector::Selector;
 use crate::kube::objects::{Service, ServicePort};
 use crate::live::state::{BrokerPod, PodState};
 use crate::system::secret::SecretKind;
-use crate::text::{Text, mqctl};
+use crate::text::mqctl;
 
 impl Health<'_> {
     pub(super) fn pod(&self, name: &str) -> Option<&BrokerPod> {
@@ -18,7 +19,7 @@ impl Health<'_> {
     }
 
     pub(super) fn unfinished_operations(&self) -> Vec<Finding> {
-        let doctor = mqctl!["doctor", self.expected.profile];
+        let doctor = Fix::inspect(mqctl!["doctor", self.expected.profile]);
         let mut findings = Vec::new();
 
         let is_changing = self.state.lease.as_ref().is_some_and(|lease| !lease.is_expired);
@@ -26,9 +27,7 @@ impl Health<'_> {
             && !is_changing
         {
             let title = format!("the Helm release is {}", release.status);
-            findings.push(
-                Finding::error(ErrorCode::HelmPending, title).fix(Fix::inspect(doctor.clone())),
-            );
+            findings.push(Finding::error(ErrorCode::HelmPending, title).fix(doctor.clone()));
         }
 
         findings.extend(journal::any_unfinished(self));
@@ -36,9 +35,7 @@ impl Health<'_> {
         for claim in &self.state.claims {
             if claim.metadata.deletion_timestamp.is_some() {
                 let title = format!("Kubernetes is deleting {}", claim.metadata.name);
-                findings.push(
-                    Finding::error(ErrorCode::Terminating, title).fix(Fix::inspect(doctor.clone())),
-                );
+                findings.push(Finding::error(ErrorCode::Terminating, title).fix(doctor.clone()));
             }
         }
         findings
@@ -169,8 +166,7 @@ impl Health<'_> {
             ));
         }
 
-        let labels = Text::join(selector.iter().map(|(key, value)| format!("{key}={value}")), ",");
-        Some((format!("no ready pod matches its selector: {labels}"), fix))
+        Some((format!("no ready pod matches its selector: {}", Selector::of(selector)), fix))
     }
 
     fn patch_service(&self, field: &str, value: &Value) -> Fix {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
@@ -71,6 +71,12 @@ impl Container {
 
     pub fn has_port(&self, number: &str) -> bool {
         self.ports.iter().any(|port| port.container_port.0 == number)
+    }
+
+    /// The innermost mount that contains `path`.
+    pub(crate) fn mount_of(&self, path: &str) -> Option<&VolumeMount> {
+        let mounts = self.volume_mounts.iter().filter(|mount| mount.contains(path));
+        mounts.max_by_key(|mount| mount.path().len())
     }
 
     /// The name and number of each declared port. The name may be empty.
@@ -192,6 +198,12 @@ impl VolumeMount {
     /// Returns whether `path` is at or under the mount path.
     pub fn contains(&self, path: &str) -> bool {
         path.strip_prefix(self.path()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+
+    /// The same mount, for another container in the pod.
+    pub(crate) fn manifest(&self) -> Value {
+        let sub_path = self.sub_path.as_deref().unwrap_or_default();
+        json!({"name": self.name, "mountPath": self.path(), "subPath": sub_path})
     }
 }
 

@@ -1,24 +1,16 @@
 //! A `PodDisruptionBudget`.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::Metadata;
 use super::selector::Selector;
 
-/// Only its name and its status are serialized.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct DisruptionBudget {
-    metadata: Name,
-    #[serde(skip_serializing)]
+    metadata: Metadata,
     spec: BudgetSpec,
     pub status: BudgetStatus,
-}
-
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(default)]
-struct Name {
-    name: String,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -29,7 +21,7 @@ struct BudgetSpec {
 }
 
 /// Pod counts.
-#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct BudgetStatus {
     pub disruptions_allowed: u32,

@@ -9,7 +9,7 @@ use crate::kube::operator;
 use crate::kube::permissions::Permission;
 
 /// A namespaced kind, parsed from a manifest's `kind`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, strum::IntoStaticStr)]
 pub enum Kind {
     ConfigMap,
     CronJob,
@@ -62,20 +62,9 @@ pub struct ObjectName {
 
 impl fmt::Display for ObjectName {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let resource = match self.kind {
-            Kind::ConfigMap => "configmap",
-            Kind::CronJob => "cronjob",
-            Kind::Job => "job",
-            Kind::PersistentVolumeClaim => "persistentvolumeclaim",
-            Kind::Pod => "pod",
-            Kind::RabbitmqCluster => operator::RESOURCE,
-            Kind::Role => "role",
-            Kind::RoleBinding => "rolebinding",
-            Kind::Secret => "secret",
-            Kind::Service => "service",
-            Kind::ServiceAccount => "serviceaccount",
-            Kind::StatefulSet => "statefulset",
-        };
-        write!(formatter, "{resource}/{}", self.name)
+        match self.kind {
+            Kind::RabbitmqCluster => write!(formatter, "{}/{}", operator::RESOURCE, self.name),
+            kind => write!(formatter, "{}/{}", <&str>::from(kind).to_lowercase(), self.name),
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use serde::Deserialize;
 
+use super::Condition;
 use super::Metadata;
 
 #[derive(Default, Deserialize)]
@@ -17,12 +18,6 @@ struct Status {
     conditions: Vec<Condition>,
 }
 
-#[derive(Deserialize)]
-struct Condition {
-    status: String,
-    message: Option<String>,
-}
-
 impl Namespace {
     /// Returns what is holding up the namespace's deletion, or `None` if it isn't being deleted.
     pub fn deletion_blockers(&self) -> Option<String> {
@@ -30,7 +25,7 @@ impl Namespace {
 
         let blockers = self.status.conditions.iter().filter(|condition| condition.status == "True");
         let messages: Vec<&str> =
-            blockers.filter_map(|condition| condition.message.as_deref()).collect();
+            blockers.map(|it| &*it.message).filter(|it| !it.is_empty()).collect();
         Some(messages.join("; "))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
 use strum::Display;
 
 use super::container::Container;
@@ -12,7 +11,7 @@ use super::stateful_set::StatefulSetSpec;
 use crate::text::printable::one_line;
 
 /// Displays as the manifest's `kind`.
-#[derive(Clone, Copy, Debug, Display, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Display, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReferencedKind {
     Secret,
     ConfigMap,
@@ -23,7 +22,7 @@ pub enum ReferencedKind {
 }
 
 /// A pod's dependency on an object, or on one of its keys.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reference {
     pub kind: ReferencedKind,
     pub name: String,
@@ -31,7 +30,7 @@ pub struct Reference {
     pub place: Place,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     Variable { container: String, variable: String },
     EnvFrom { container: String },

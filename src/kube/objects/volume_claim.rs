@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use super::Condition;
 use super::Metadata;
 use super::container::Resources;
 use crate::kube::annotations::DATA_SINCE;
@@ -33,12 +34,6 @@ pub struct VolumeClaimStatus {
     pub phase: String,
     capacity: BTreeMap<String, String>,
     conditions: Vec<Condition>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-struct Condition {
-    r#type: String,
 }
 
 impl VolumeClaim {
@@ -75,7 +70,7 @@ impl VolumeClaim {
     /// Returns whether the disk was expanded but its file system wasn't. Some drivers only resize
     /// it when a pod starts.
     pub fn awaits_file_system_resize(&self) -> bool {
-        self.status.conditions.iter().any(|condition| condition.r#type == "FileSystemResizePending")
+        self.status.conditions.iter().any(|condition| condition.kind == "FileSystemResizePending")
     }
 
     pub fn has_access_mode(&self, mode: &str) -> bool {

@@ -24,12 +24,7 @@ pub(crate) fn fetch(
     target: &Target,
     names: &[String],
 ) -> Result<Vec<SecretObject>, Failure> {
-    if names.is_empty() {
-        return Ok(Vec::new());
-    }
-
-    let subjects: Vec<String> = names.iter().map(|name| format!("secret/{name}")).collect();
-    tools.read(&kubectl::get(target, &subjects)).parse()
+    tools.read(&kubectl::get_secrets(target, names)).parse()
 }
 
 pub(crate) fn names(secrets: &[SecretObject]) -> Vec<String> {

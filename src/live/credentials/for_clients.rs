@@ -63,12 +63,8 @@ pub(crate) fn fetch_authority(
     if let Some(name) = release.profile.tls_secret() {
         names = [name].into();
     }
-    let names: Vec<String> = names.iter().map(|name| format!("secret/{name}")).collect();
-    if names.is_empty() {
-        return Ok(None);
-    }
 
-    let secrets = context.tools.read(&kubectl::get(&release.target, &names)).permitted()?;
+    let secrets = context.tools.read(&kubectl::get_secrets(&release.target, names)).permitted()?;
     let pem: String = objects::read_all::<SecretObject>(&secrets)?
         .iter()
         .map(TlsSecret::from_secret)

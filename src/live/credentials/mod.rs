@@ -125,10 +125,6 @@ impl ResolvedCredentials {
             .collect()
     }
 
-    pub fn file_name(&self) -> String {
-        self.file_title.clone()
-    }
-
     /// Describes where these secrets come from, for the plan.
     pub fn describe_sources(&self, kinds: &[SecretKind]) -> String {
         if let [cookie, password] = kinds

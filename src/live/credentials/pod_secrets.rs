@@ -85,8 +85,7 @@ pub(crate) fn find_chart_secret(
     names.extend(template.secret_names().into_iter().filter(|name| *name != target.stateful_set));
     names.retain(|name| *name != own_secret);
 
-    let objects: Vec<String> = names.iter().map(|name| format!("secret/{name}")).collect();
-    let found = tools.read(&kubectl::get(target, &objects)).require()?;
+    let found = tools.read(&kubectl::get_secrets(target, names)).require()?;
 
     let credentials = find_credentials(template, &target.container, &found);
     Ok(credentials.map(|(name, secrets)| Candidate { holder: Holder::Chart(name), secrets }))

@@ -93,9 +93,6 @@ pub(crate) fn fetch_passwords(
 fn fetch_secrets(tools: &Tools, release: &Release) -> Result<Vec<SecretObject>> {
     let names = release.profile.users.iter().filter_map(ApplicationUser::secret);
     let names: BTreeSet<String> = names.map(|name| format!("secret/{name}")).collect();
-    if names.is_empty() {
-        return Ok(Vec::new());
-    }
 
     let names = Vec::from_iter(names);
     let mut secrets = tools.read(&kubectl::get(&release.target, &names)).parse()?;

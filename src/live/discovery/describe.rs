@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::Pod;
+use crate::kube::objects::selector::Selector;
 use crate::kube::target::{INSTANCE, Target};
 use crate::kube::{kubectl, objects};
 use crate::live::state::pod::image_parts;
@@ -172,13 +173,13 @@ fn pods_of_deployment(workload: &Workload, objects: &[Value]) -> Result<Vec<Pod>
         return Err(Failure::new(ErrorKind::Mismatch, message));
     }
 
-    let selector = &workload.set.spec.selector.match_labels;
+    let selector = Selector::of(&workload.set.spec.selector.match_labels);
     let mut pods: Vec<Pod> = objects
         .iter()
         .filter(|object| objects::kind(object) == "Pod")
         .filter_map(|object| objects::read::<Pod>(object).ok())
         .filter(|pod| pod.metadata.name.starts_with(name))
-        .filter(|pod| selector.iter().all(|(key, value)| pod.metadata.label(key) == Some(value)))
+        .filter(|pod| selector.matches(&pod.metadata))
         .collect();
     pods.sort_by_key(|pod| pod.metadata.creation_timestamp.clone());
     Ok(pods)

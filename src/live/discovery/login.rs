@@ -127,8 +127,7 @@ fn mounted_file(
     path: &str,
     objects: &[Value],
 ) -> Option<Secret> {
-    let mounts = container.volume_mounts.iter().filter(|mount| mount.contains(path));
-    let mount = mounts.max_by_key(|mount| mount.path().len())?;
+    let mount = container.mount_of(path)?;
     let file = mount.sub_path.as_deref().or(path.get(mount.path().len() + 1..))?;
 
     volume_references(pod.volume(mount)?).find_map(|(kind, source)| {

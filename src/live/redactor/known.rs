@@ -9,6 +9,7 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use regex::{Captures, Regex};
 use serde_json::Value;
 
+use crate::rabbitmq::uri::percent_encode;
 use crate::system::digest;
 use crate::system::pattern::pattern;
 use crate::system::secret::detector::is_secret_name;
@@ -125,7 +126,7 @@ fn forms(secret: &str) -> Vec<String> {
     let mut forms = vec![
         secret.to_owned(),
         json[1..json.len() - 1].to_owned(),
-        percent_encoded(secret),
+        percent_encode(secret).to_string(),
         hex::encode(secret),
         hex::encode_upper(secret),
     ];
@@ -139,18 +140,6 @@ fn forms(secret: &str) -> Vec<String> {
     forms.sort();
     forms.dedup();
     forms
-}
-
-fn percent_encoded(text: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded += &format!("%{byte:02X}");
-        }
-    }
-    encoded
 }
 
 /// Returns the three ways `text` can appear inside a longer base64 string, one for each byte

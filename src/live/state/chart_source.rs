@@ -29,7 +29,7 @@ pub struct ChartSource {
     pub(crate) title: String,
     /// The path to the values of the brokers' chart. Empty unless it's a subchart.
     pub(crate) prefix: Vec<String>,
-    family: Option<String>,
+    pub(crate) family: Option<ChartFamily>,
     /// The release uses the upstream chart directly, rather than a fork or a parent chart.
     pub(crate) is_public: bool,
     /// An upgrade would replace the password or the Erlang cookie with a random one.
@@ -91,7 +91,7 @@ impl ChartSource {
 
         let mut source = Self {
             title: record.listed().chart,
-            family: family.map(|family| family.as_str().to_owned()),
+            family,
             is_public: chart_yaml["name"] == "rabbitmq"
                 && family.is_some_and(|family| family.is_publisher_of(chart_yaml)),
             applies_server_side: release["apply_method"] == "ssa",
@@ -110,10 +110,6 @@ impl ChartSource {
         }
         source.read_history(&workload, earlier, target);
         Some(source)
-    }
-
-    pub(crate) fn family(&self) -> Option<ChartFamily> {
-        ChartFamily::from_name(self.family.as_deref()?)
     }
 
     /// Whether the user has set this value, such as `rbac.create`, or anything under it.
@@ -204,11 +200,9 @@ fn deleted_services(
     brokers: &StatefulSetSpec,
     target: &Target,
 ) -> Result<Vec<String>, Reason> {
-    let is_for_clients = |Service { metadata, spec, .. }: Service| {
-        let pod = &brokers.template.metadata;
-        brokers.service_name != Some(metadata.name)
-            && !spec.selector.is_empty()
-            && spec.selector.iter().all(|(key, value)| pod.label(key) == Some(value))
+    let is_for_clients = |service: Service| {
+        service.selects(&brokers.template.metadata)
+            && brokers.service_name != Some(service.metadata.name)
     };
     let mut declared = objects_of_kind(record.manifest(), "Service");
     declared.retain(|_, object| objects::read(object).is_ok_and(is_for_clients));

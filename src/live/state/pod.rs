@@ -1,7 +1,5 @@
 //! The state of one pod, as Kubernetes reports it.
 
-use std::fmt;
-
 use serde_json::Value;
 
 use crate::error::Failure;
@@ -82,31 +80,43 @@ pub enum VolumeNode {
 
 /// A pod's startup progress, as reported by Kubernetes. `Booting` holds the phase that the broker
 /// reports.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, strum::Display)]
 pub enum PodState {
     /// Not created (yet).
     #[default]
+    #[strum(to_string = "not created yet")]
     Missing,
     /// Not created, because a quota or policy rejected it. Contains the API server's message.
+    #[strum(to_string = "{0}")]
     Rejected(String),
     /// No Kubernetes node can run the pod. Contains the scheduler's message.
+    #[strum(to_string = "cannot be scheduled: {0}")]
     Unschedulable(String),
     /// Waiting at the start gate, which lets mqctl hold back individual pods.
+    #[strum(to_string = "at the start gate")]
     HeldBack,
     /// The image cannot be pulled. Contains the kubelet's reason and message.
+    #[strum(to_string = "cannot pull image: {0}")]
     ImagePullFailed(String),
     /// The broker container is waiting for its volumes, network or image. Contains the latest
     /// event's message.
+    #[strum(to_string = "{0}")]
     Creating(String),
     /// The kubelet cannot create a container, for example because a Secret or one of its keys is
     /// missing, or the chart refuses to start the broker. Contains the reason.
+    #[strum(to_string = "cannot start: {0}")]
     Unstartable(String),
+    #[strum(to_string = "{0}")]
     Booting(BootPhase),
     /// The container exited and is waiting to restart.
+    #[strum(to_string = "crashed: {0}")]
     Crashed(String),
+    #[strum(to_string = "stopping")]
     Terminating,
     /// The node is unreachable, so the container statuses are stale.
+    #[strum(to_string = "its node is unreachable")]
     NodeLost,
+    #[strum(to_string = "ready")]
     Ready,
 }
 
@@ -173,8 +183,7 @@ impl BrokerPod {
                 let status = &self.object.status;
                 let mut all =
                     status.init_container_statuses.iter().chain(&status.container_statuses);
-                let error =
-                    all.find_map(|container| image_error(container.state.waiting.as_ref()?));
+                let error = all.find_map(ContainerStatus::pull_error);
                 error.map(PodState::ImagePullFailed)
             }
         }
@@ -335,24 +344,6 @@ impl PodState {
     }
 }
 
-impl fmt::Display for PodState {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Missing => formatter.write_str("not created yet"),
-            Self::Unschedulable(message) => write!(formatter, "cannot be scheduled: {message}"),
-            Self::HeldBack => formatter.write_str("at the start gate"),
-            Self::ImagePullFailed(message) => write!(formatter, "cannot pull image: {message}"),
-            Self::Unstartable(message) => write!(formatter, "cannot start: {message}"),
-            Self::Creating(message) | Self::Rejected(message) => formatter.write_str(message),
-            Self::Booting(phase) => write!(formatter, "{phase}"),
-            Self::Crashed(message) => write!(formatter, "crashed: {message}"),
-            Self::Terminating => formatter.write_str("stopping"),
-            Self::NodeLost => formatter.write_str("its node is unreachable"),
-            Self::Ready => formatter.write_str("ready"),
-        }
-    }
-}
-
 /// Splits an image into its name and its tag. The tag begins after the first colon that does not
 /// belong to the registry's port, and may end with a digest. Returns `None` if there is no tag.
 pub(crate) fn image_parts(image: &str) -> Option<(&str, &str)> {
@@ -378,10 +369,9 @@ impl PodStatus {
     /// The kubelet retries the check, so use the most recent result.
     fn is_blank_member(&self) -> bool {
         let check = self.init_container_statuses.iter().find(|status| status.name == PEER_CHECK);
-        let end = check.and_then(|check| {
-            check.state.terminated.as_ref().or(check.last_state.terminated.as_ref())
-        });
-        end.is_some_and(|end| end.exit_code == BLANK_MEMBER)
+        check
+            .and_then(ContainerStatus::latest_exit)
+            .is_some_and(|end| end.exit_code == BLANK_MEMBER)
     }
 
     fn state(&self, broker: Option<&ContainerStatus>) -> PodState {
@@ -428,9 +418,9 @@ impl PodStatus {
 
     /// The name and error of the first init container whose image can't be pulled.
     fn failed_init_pull(&self) -> Option<(&str, String)> {
-        self.init_container_statuses.iter().find_map(|container| {
-            Some((container.name.as_str(), image_error(container.state.waiting.as_ref()?)?))
-        })
+        self.init_container_statuses
+            .iter()
+            .find_map(|container| Some((container.name.as_str(), container.pull_error()?)))
     }
 
     fn ready_since(&self) -> Option<Timestamp> {
@@ -478,8 +468,7 @@ impl ContainerStatus {
 
     fn is_failing(&self) -> bool {
         let has_crashed = self.last_termination().is_some_and(|ended| ended.exit_code != 0);
-        let lacks_image = self.state.waiting.as_ref().and_then(image_error).is_some();
-        !self.ready && (has_crashed || lacks_image)
+        !self.ready && (has_crashed || self.pull_error().is_some())
     }
 
     fn broker_state(&self) -> PodState {

@@ -38,7 +38,7 @@ pub(crate) fn write_secrets_file(
         [origin, ..] => format!("{}: {origin}", list(&write)),
     };
 
-    let name = credentials.file_name();
+    let name = credentials.file_title.clone();
     let step = Step::changes(Verb::WRITE_NEW, name, format!("{origin}, mode 0600")).action(
         LocalChange::WriteSecretsFile {
             file: credentials.file.clone(),

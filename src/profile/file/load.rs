@@ -33,12 +33,7 @@ impl LoadError {
         if let Self::Invalid(error) = self {
             return error;
         }
-        let diagnostic = Diagnostic {
-            position: None,
-            path: "chart.ref".to_owned(),
-            message: self.to_string(),
-            is_incomplete: false,
-        };
+        let diagnostic = Diagnostic::at(None, &["chart", "ref"], self.to_string());
         InvalidProfile::new(path, vec![diagnostic])
     }
 

@@ -1,7 +1,5 @@
 //! Determines a broker's boot progress from its log.
 
-use std::fmt;
-
 /// Log fragments and the phases that they indicate.
 const MARKS: [(&str, BootPhase); 12] = [
     ("start-gate: waiting for a peer", BootPhase::AtGate),
@@ -19,23 +17,30 @@ const MARKS: [(&str, BootPhase); 12] = [
 ];
 
 /// How far along a broker's boot is, according to its log.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, strum::Display)]
 pub enum BootPhase {
     /// The built-in chart won't start RabbitMQ until a peer is serving clients, because Mnesia might
     /// load stale metadata.
+    #[strum(to_string = "waiting at the start gate for a peer")]
     AtGate,
+    #[strum(to_string = "starting")]
     Starting,
     /// Khepri logs nothing while it waits; the last line is the start of its Ra system.
+    #[strum(to_string = "starting the metadata store")]
     MetadataStore,
+    #[strum(to_string = "peer discovery")]
     Discovery,
     /// The broker is joining a cluster through the peer in this pod.
+    #[strum(to_string = "joining {0}'s cluster")]
     Joining(String),
     /// Mnesia is waiting for its tables, that is, for the brokers that stopped later.
-    WaitingForTables {
-        retries_left: u32,
-    },
+    #[strum(to_string = "waiting for tables from peers (retries left: {retries_left})")]
+    WaitingForTables { retries_left: u32 },
+    #[strum(to_string = "recovering queues")]
     RecoveringQueues,
+    #[strum(to_string = "startup complete")]
     StartupComplete,
+    #[strum(to_string = "boot failed")]
     BootFailed,
 }
 
@@ -54,24 +59,6 @@ impl BootPhase {
             Self::WaitingForTables { .. } | Self::Joining(_) => 7,
             Self::RecoveringQueues => 8,
             Self::StartupComplete => 9,
-        }
-    }
-}
-
-impl fmt::Display for BootPhase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::AtGate => f.write_str("waiting at the start gate for a peer"),
-            Self::Starting => f.write_str("starting"),
-            Self::MetadataStore => f.write_str("starting the metadata store"),
-            Self::Discovery => f.write_str("peer discovery"),
-            Self::Joining(peer) => write!(f, "joining {peer}'s cluster"),
-            Self::WaitingForTables { retries_left } => {
-                write!(f, "waiting for tables from peers (retries left: {retries_left})")
-            }
-            Self::RecoveringQueues => f.write_str("recovering queues"),
-            Self::StartupComplete => f.write_str("startup complete"),
-            Self::BootFailed => f.write_str("boot failed"),
         }
     }
 }

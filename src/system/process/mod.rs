@@ -287,7 +287,7 @@ pub struct CommandRunner {
     /// Whether the user pressed Ctrl-C. A child may die from the signal before mqctl's own handler
     /// runs.
     pub(crate) interrupted: Arc<AtomicBool>,
-    mode: Arc<Mutex<recording::Mode>>,
+    recording: Arc<Mutex<recording::Recording>>,
 }
 
 impl CommandRunner {

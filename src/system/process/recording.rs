@@ -1,9 +1,10 @@
 //! Records the output of child processes for a support bundle.
 
 use std::fmt;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use super::{CommandOutput, CommandRunner, CommandSpec};
+use crate::system::parallel::lock;
 
 pub(crate) struct RecordedCall {
     /// The command line.
@@ -11,28 +12,23 @@ pub(crate) struct RecordedCall {
     pub(crate) reply: CommandOutput,
 }
 
+/// The calls so far, if they're being recorded.
 #[derive(Default)]
-pub(super) enum Mode {
-    #[default]
-    Run,
-    Record(Vec<RecordedCall>),
-}
+pub(super) struct Recording(Option<Vec<RecordedCall>>);
 
 /// Omits the recording, which may contain secrets.
-impl fmt::Debug for Mode {
+impl fmt::Debug for Recording {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Mode")
+        f.write_str("Recording")
     }
 }
 
 impl CommandRunner {
     /// Returns the result of `read`, along with everything it read.
     pub(crate) fn record<T>(&self, read: impl FnOnce() -> T) -> (T, Vec<RecordedCall>) {
-        *self.mode() = Mode::Record(Vec::new());
+        lock(&self.recording).0 = Some(Vec::new());
         let result = read();
-        let Mode::Record(mut calls) = std::mem::take(&mut *self.mode()) else {
-            return (result, Vec::new());
-        };
+        let mut calls = lock(&self.recording).0.take().unwrap_or_default();
 
         // Parallel calls finish in no particular order.
         calls.sort_by(|a, b| a.command.cmp(&b.command));
@@ -42,15 +38,15 @@ impl CommandRunner {
     /// Keeps the calls in `read` out of the recording, because their output is secret or mostly
     /// unrelated to the release. No other call may run concurrently.
     pub(crate) fn unrecorded<T>(&self, read: impl FnOnce() -> T) -> T {
-        let mode = std::mem::take(&mut *self.mode());
+        let calls = lock(&self.recording).0.take();
         let value = read();
-        *self.mode() = mode;
+        lock(&self.recording).0 = calls;
         value
     }
 
     /// A runner whose calls are neither recorded nor traced.
     pub(crate) fn off_the_record(&self) -> Self {
-        Self { verbosity: 0, mode: Arc::default(), ..self.clone() }
+        Self { verbosity: 0, recording: Arc::default(), ..self.clone() }
     }
 
     /// Does nothing unless a recording is in progress.
@@ -59,12 +55,8 @@ impl CommandRunner {
         call: &CommandSpec,
         reply: impl FnOnce() -> CommandOutput,
     ) {
-        if let Mode::Record(calls) = &mut *self.mode() {
+        if let Some(calls) = &mut lock(&self.recording).0 {
             calls.push(RecordedCall { command: call.to_string(), reply: reply() });
         }
-    }
-
-    fn mode(&self) -> MutexGuard<'_, Mode> {
-        self.mode.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -39,25 +39,16 @@ pub struct Diagnostic {
 
 impl Diagnostic {
     pub(crate) fn at(
-        position: Position,
+        position: impl Into<Option<Position>>,
         path: &[impl AsRef<str>],
         message: impl Into<String>,
     ) -> Self {
-        Self {
-            position: Some(position),
-            path: dotted(path),
-            message: message.into(),
-            is_incomplete: false,
-        }
+        Self { path: dotted(path), ..Self::without_path(position, message) }
     }
 
-    fn without_path(position: Position, message: impl Into<String>) -> Self {
-        Self {
-            position: Some(position),
-            path: String::new(),
-            message: message.into(),
-            is_incomplete: false,
-        }
+    fn without_path(position: impl Into<Option<Position>>, message: impl Into<String>) -> Self {
+        let (position, message) = (position.into(), message.into());
+        Self { position, path: String::new(), message, is_incomplete: false }
     }
 }
 
@@ -145,13 +136,7 @@ pub(crate) fn parse_with_diagnostics(text: &str) -> (Option<Document>, Vec<Diagn
                 let position =
                     error.location().map(|location| (location.line(), location.column()));
                 // Don't use `serde_yaml`'s message, which may quote the file.
-                let message = "cannot be read as YAML".to_owned();
-                errors.push(Diagnostic {
-                    position,
-                    path: String::new(),
-                    message,
-                    is_incomplete: false,
-                });
+                errors.push(Diagnostic::without_path(position, "cannot be read as YAML"));
             }
             (None, errors)
         }
@@ -328,12 +313,7 @@ fn check_text(text: &str) -> Result<(), Diagnostic> {
 
 /// The error for a file larger than [`MAX_BYTES`].
 pub(crate) fn too_big() -> Diagnostic {
-    Diagnostic {
-        position: None,
-        path: String::new(),
-        message: "larger than 1 MiB".to_owned(),
-        is_incomplete: false,
-    }
+    Diagnostic::without_path(None, "larger than 1 MiB")
 }
 
 /// The error for a file that isn't UTF-8. `valid` is the text before the first invalid byte.

@@ -14,7 +14,7 @@ use crate::diagnosis::doctor::snapshot::{Snapshot, SnapshotInput};
 use crate::diagnosis::health::silent_nodes;
 use crate::diagnosis::outage::evidence::probe_script::doctor_script;
 use crate::diagnosis::outage::evidence::read_brokers::{
-    PodOutput, ProbeOutput, all_pods, probe_held_back_pod, run_in_parallel,
+    PodOutput, ProbeOutput, all_pods, probe_held_back_pod,
 };
 use crate::diagnosis::symptoms;
 use crate::error::{ErrorKind, kind_of};
@@ -356,9 +356,10 @@ fn fetch_unready_details(
         calls.push(probe_held_back_pod(target, names, &pod.name));
     }
 
-    let mut replies = run_in_parallel(context, &calls, &SecretStore::default())?.into_iter();
+    let mut replies = context.tools.run_all(&calls).into_iter();
     for (index, pod) in held_back {
-        outputs.probes[index] = replies.next().map(|reply| ProbeOutput::new(pod, &reply));
+        outputs.probes[index] =
+            replies.next().transpose()?.map(|reply| ProbeOutput::new(pod, &reply));
     }
     if needs_events {
         outputs.failed.extend(state.fetch_events(&context.tools, target, EventScope::WithNodes)?);

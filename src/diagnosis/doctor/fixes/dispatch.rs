@@ -13,7 +13,6 @@ use crate::chart::settings::{self, Place, ProfileKeys};
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::Fix;
 use crate::live::boot_definitions::BootDefinitions;
-use crate::live::state::chart_source::ChartSource;
 use crate::profile::discovered::ConfText;
 use crate::text::mqctl;
 
@@ -87,11 +86,7 @@ fn keep_cookie_mode(snapshot: &Snapshot, changes: &[Change]) -> Option<Change> {
 
     let policy = pod.security_context.fs_group_change_policy.as_deref();
     let is_protected = !pod.init_containers.is_empty() || policy == Some("OnRootMismatch");
-    let has_cookie = snapshot
-        .template_container()?
-        .volume_mounts
-        .iter()
-        .any(|mount| mount.contains(COOKIE_FILE));
+    let has_cookie = snapshot.template_container()?.mount_of(COOKIE_FILE).is_some();
 
     (has_group && has_cookie && !is_protected)
         .then(|| Change::field(Place::Pod, &["fsGroupChangePolicy"], "OnRootMismatch"))
@@ -208,7 +203,7 @@ fn describe(snapshot: &Snapshot, changes: &[Change]) -> String {
     let source = snapshot.records.chart.as_ref();
     let uses_values = git(snapshot).is_some() || !matches!(Owner::of(snapshot), Owner::Objects);
     let family = if uses_values {
-        source.and_then(ChartSource::family).or_else(|| snapshot.profile.unmanaged()?.family())
+        source.and_then(|it| it.family).or_else(|| snapshot.profile.unmanaged()?.family())
     } else {
         None
     };

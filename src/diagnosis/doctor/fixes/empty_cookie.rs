@@ -59,8 +59,7 @@ fn cookie_value(family: ChartFamily) -> Option<&'static [&'static str]> {
 /// Returns `None` if the file doesn't outlive its pod.
 fn delete_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
     let pod = &broker.pod.object.spec;
-    let mounts = broker.container.volume_mounts.iter().filter(|it| it.contains(COOKIE_FILE));
-    let mount = mounts.max_by_key(|mount| mount.path().len())?;
+    let mount = broker.container.mount_of(COOKIE_FILE)?;
     let claim = pod.volume(mount)?.claim()?;
     let image = broker.container.image.as_deref()?;
 

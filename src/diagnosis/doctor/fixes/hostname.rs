@@ -21,13 +21,13 @@ pub(crate) fn needed(snapshot: &Snapshot) -> Option<&str> {
     }
 
     let earlier = left_behind(snapshot).and_then(host_of).or(live.outgoing_pod.as_deref());
-    let current = snapshot.brokers.first().filter(|broker| broker.has_started());
+    let current = snapshot.brokers.first().filter(|broker| broker.pod.has_started());
     earlier.or(current.map(BrokerSnapshot::name)).filter(|name| is_dns_label(name))
 }
 
 /// The largest data directory on the volume that belongs to an earlier pod.
 pub(crate) fn left_behind(snapshot: &Snapshot) -> Option<&OtherData> {
-    let serving = snapshot.running().next()?.probe.answer.as_ref()?.serving.as_ref()?;
+    let serving = snapshot.running().next()?.status()?.serving.as_ref()?;
     serving
         .data_of_other_names()
         .filter(|data| host_of(data).is_some())

@@ -64,7 +64,7 @@ pub(crate) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
     let case = Case { snapshot, broker, found };
     let key = found.group("key");
     let subject = &Subject {
-        name: case.profile_name(),
+        name: &snapshot.profile.name,
         pod: case.pod(),
         node: broker.pod.node.as_deref().unwrap_or("NODE"),
         conf: &dispatch::configuration_name(snapshot, key),
@@ -136,10 +136,6 @@ struct Case<'a> {
 }
 
 impl Case<'_> {
-    fn profile_name(&self) -> &str {
-        &self.snapshot.profile.name
-    }
-
     fn pod(&self) -> &str {
         self.broker.name()
     }
@@ -238,7 +234,7 @@ fn label_node(case: &Case<'_>) -> Option<Fix> {
 
 /// Copies the CA certificate out of the pod, which works wherever the chart keeps it.
 fn export_authority(case: &Case<'_>) -> Fix {
-    let listeners = case.broker.probe.answer.as_ref().and_then(|it| it.listeners.as_ref());
+    let listeners = case.broker.status().and_then(|it| it.listeners.as_ref());
     let Some(path) = listeners.and_then(|it| it.authority_file.as_deref()) else {
         return Fix::default();
     };
@@ -300,8 +296,8 @@ fn last_path(line: &str) -> Option<&str> {
 /// Whether the line is about the container's root file system, and that is read-only.
 fn is_on_read_only_root(broker: &BrokerSnapshot, line: &str) -> bool {
     let container = &broker.container;
-    let is_mounted = |path| container.volume_mounts.iter().any(|mount| mount.contains(path));
-    container.has_read_only_root() && last_path(line).is_some_and(|path| !is_mounted(path))
+    container.has_read_only_root()
+        && last_path(line).is_some_and(|path| container.mount_of(path).is_none())
 }
 
 /// A volume keeps the rest of the root read-only, but it also hides what the image has there.
@@ -350,8 +346,7 @@ pub(crate) fn make_volume_writable(snapshot: &Snapshot, broker: &BrokerSnapshot)
     };
 
     let data_dir = &snapshot.names.data_dir;
-    let mounts = broker.container.volume_mounts.iter().filter(|it| it.contains(data_dir));
-    let Some(mount) = mounts.max_by_key(|mount| mount.path().len()) else {
+    let Some(mount) = broker.container.mount_of(data_dir) else {
         return dispatch::by_hand(snapshot, &format!("mount a volume at {data_dir}"), None);
     };
 
@@ -361,11 +356,7 @@ pub(crate) fn make_volume_writable(snapshot: &Snapshot, broker: &BrokerSnapshot)
         "image": broker.container.image,
         "command": ["chown", "-R", format!("{user}:{group}"), mount.path()],
         "securityContext": {"runAsUser": 0, "runAsNonRoot": false},
-        "volumeMounts": [{
-            "name": mount.name,
-            "mountPath": mount.path(),
-            "subPath": mount.sub_path.as_deref().unwrap_or_default(),
-        }],
+        "volumeMounts": [mount.manifest()],
     });
     dispatch::apply(snapshot, &[Change::Pod(json!({"initContainers": [chown]}))])
 }
@@ -377,7 +368,7 @@ fn own_files(case: &Case<'_>) -> Fix {
 
     let data_dir = &case.snapshot.names.data_dir;
     let repair = case.snapshot.target.exec(case.pod(), &["sh", "-c", SCRIPT, data_dir]);
-    Fix::in_place(repair).then(Fix::operation(mqctl!["recover", case.profile_name()]))
+    Fix::in_place(repair).then(Fix::operation(mqctl!["recover", case.snapshot.profile.name]))
 }
 
 /// Returns `None` unless the pod template itself sets the variable.

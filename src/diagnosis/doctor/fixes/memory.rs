@@ -60,7 +60,7 @@ pub(crate) fn resize(snapshot: &Snapshot) -> Fix {
 /// A limit for brokers that have none: twice what they use, and no less than they request.
 fn first_limit(snapshot: &Snapshot) -> u64 {
     let needs = snapshot.brokers.iter().flat_map(|broker| {
-        let used = broker.probe.answer.as_ref().and_then(|answer| answer.memory);
+        let used = broker.status().and_then(|answer| answer.memory);
         let requested = broker.container.resources.request("memory").and_then(parse_bytes);
         [used.map(|used| used.saturating_mul(2)), requested]
     });
@@ -94,7 +94,7 @@ impl Budget {
             let mut logs = broker.logs.iter();
             logs.find_map(|log| WATERMARK.captures(log)?[name].parse().ok())
         };
-        let answer = broker.probe.answer.as_ref();
+        let answer = broker.status();
 
         Self {
             limit: broker.memory_limit().or_else(|| template_limit(snapshot)),

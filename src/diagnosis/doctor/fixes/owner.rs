@@ -33,7 +33,7 @@ impl<'a> Owner<'a> {
             .chart
             .as_ref()
             .filter(|source| !source.regenerates_secrets && source.reuse_concern.is_none());
-        match source.and_then(|source| Some((source, source.family()?))) {
+        match source.and_then(|source| Some((source, source.family?))) {
             Some((source, family)) => Self::Helm(source, family),
             None => Self::Objects,
         }

@@ -57,7 +57,7 @@ pub(crate) fn check_port(
     broker: &BrokerSnapshot,
     probes: &[ProbeKind],
 ) -> Fix {
-    let serving = broker.probe.answer.as_ref().and_then(|answer| answer.serving.as_ref());
+    let serving = broker.status().and_then(|answer| answer.serving.as_ref());
     let port =
         serving.and_then(|serving| serving.amqp_ports.first()).map_or(5672, |it| (*it).into());
 

@@ -8,7 +8,7 @@ use crate::diagnosis::finding::Risk;
 use crate::diagnosis::finding::fix::{Action, Alternative, Impact};
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::diagnosis::forecast::data_in_pods::DataInPods;
-use crate::rabbitmq::queues::{ClusterQueues, QueueType};
+use crate::rabbitmq::queues::QueueType;
 use crate::text::plurals::{count, named};
 use crate::text::{Command, Subcommand, mqctl};
 
@@ -132,7 +132,8 @@ fn lost_data(snapshot: &Snapshot, replaced: &[&BrokerSnapshot]) -> Option<String
     };
 
     // A container that has never started has nothing to lose.
-    let started = replaced.iter().filter(|broker| broker.has_started()).map(|broker| broker.name());
+    let started =
+        replaced.iter().filter(|broker| broker.pod.has_started()).map(|broker| broker.name());
     let with_data: Vec<&str> = outgoing_pod(snapshot).into_iter().chain(started).collect();
     if with_data.is_empty() {
         return None;
@@ -160,7 +161,7 @@ fn outgoing_pod(snapshot: &Snapshot) -> Option<&str> {
 fn messages_left_behind(snapshot: &Snapshot) -> Option<String> {
     hostname::needed(snapshot).and(hostname::left_behind(snapshot))?;
     let broker = snapshot.running().next()?;
-    let status = broker.probe.answer.as_ref()?;
+    let status = broker.status()?;
 
     let held = match status.ready.unwrap_or(0) + status.unacked.unwrap_or(0) {
         0 => String::new(),
@@ -194,8 +195,7 @@ fn restart(snapshot: &Snapshot, replaced: &[&BrokerSnapshot], fix: &Fix) -> Opti
 
 /// mqctl waits until a broker is safe to stop, but Helm and kubectl don't.
 fn lost_majority(snapshot: &Snapshot, replaced: &[&BrokerSnapshot], fix: &Fix) -> Option<String> {
-    let answers = snapshot.running().filter_map(|broker| broker.probe.queues.as_ref());
-    let impaired = &ClusterQueues::mildest(answers)?.queues;
+    let impaired = &snapshot.impaired_queues()?.queues;
     let is_unguarded = |pod: &str| {
         fix.commands().any(|(command, impact)| !command.is_mqctl() && impact.replaces(pod))
     };

@@ -102,10 +102,8 @@ pub(super) fn weak_password(snapshot: &Snapshot) -> Option<Finding> {
 
     let service = &snapshot.cluster.open_services.first()?;
     let user = &snapshot.profile.credentials.username;
-    let accepts = |broker: &&BrokerSnapshot| {
-        broker.probe.answer.as_ref().is_some_and(|answer| answer.login == Some(true))
-    };
-    let broker = snapshot.running().find(accepts)?;
+    let broker =
+        snapshot.running().find(|it| it.status().is_some_and(|it| it.login == Some(true)))?;
 
     let fix = if let Some(file) = snapshot.definitions_with_user(user) {
         definitions::set_password(snapshot, file, user)
@@ -133,7 +131,7 @@ fn change_password(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Command {
 fn default_user_password(snapshot: &Snapshot) -> Option<Finding> {
     let user = &snapshot.profile.credentials.username;
     let broker = snapshot.running().find(|broker| {
-        let users = broker.probe.answer.as_ref().and_then(|answer| answer.users.as_ref());
+        let users = broker.status().and_then(|answer| answer.users.as_ref());
         users.is_some_and(|users| users.iter().any(|known| known.name == *user))
     })?;
 
@@ -166,7 +164,7 @@ fn default_user_password(snapshot: &Snapshot) -> Option<Finding> {
 }
 
 pub(super) fn refuses_password(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
-    let is_refused = broker.probe.answer.as_ref().is_some_and(|answer| answer.login == Some(false));
+    let is_refused = broker.status().is_some_and(|answer| answer.login == Some(false));
     // A broker that lost its users refuses every login.
     let has_users = !broker.evidence.runs_without_metadata() && !is_empty_broker(snapshot, broker);
     broker.runs() && is_refused && has_users

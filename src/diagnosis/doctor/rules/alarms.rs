@@ -32,7 +32,7 @@ fn finding(snapshot: &Snapshot, resource: &str, pods: &BTreeSet<String>) -> Find
     let is_disk = resource == "disk";
     let brokers = snapshot.brokers_where(|broker| pods.contains(broker.name()));
     let measurements = brokers.iter().filter_map(|broker| {
-        Some(format!("{}: {}", broker.name(), measure(broker.probe.answer.as_ref()?, is_disk)?))
+        Some(format!("{}: {}", broker.name(), measure(broker.status()?, is_disk)?))
     });
 
     let remedy = if is_disk { disk_remedy } else { memory_remedy };
@@ -76,7 +76,7 @@ fn blame_write_ahead_log(
     let mut roll_overs = Vec::new();
     let mut smaller_log = None;
     for broker in brokers {
-        let status = broker.probe.answer.as_ref().filter(|status| is_filled_by_log(status));
+        let status = broker.status().filter(|status| is_filled_by_log(status));
         let Some(status) = status else { continue };
         let Some((log, watermark)) = status.wal.zip(status.watermark) else { continue };
 
@@ -135,7 +135,7 @@ fn measure(status: &BrokerStatus, is_disk: bool) -> Option<String> {
 /// Doubles the memory, unless the watermark leaves most of it unused. RabbitMQ's defaults are 0.4
 /// and 0.6.
 fn memory_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
-    let status = broker.probe.answer.as_ref()?;
+    let status = broker.status()?;
     let available = status.memory_limit.into_iter().chain(broker.memory_limit()).min()?;
 
     if status.watermark.is_none_or(|watermark| watermark >= available / 3) {
@@ -158,7 +158,7 @@ fn memory_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
 fn disk_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
     let size = broker.claim.as_ref()?.requested_bytes()?;
 
-    if broker.probe.answer.as_ref()?.disk_limit.is_some_and(|limit| limit > size / 2) {
+    if broker.status()?.disk_limit.is_some_and(|limit| limit > size / 2) {
         let bytes = (size / 8).to_string();
         return Some(set_limit(
             snapshot,

@@ -93,9 +93,9 @@ pub(super) fn offer_restore(snapshot: &Snapshot, findings: &mut Vec<(Layer, Find
 }
 
 fn recent_loss(snapshot: &Snapshot) -> Option<DataLoss> {
-    let data_ids = snapshot.running().filter_map(|broker| {
-        Some((broker.name(), broker.probe.answer.as_ref()?.data_id.as_deref()?))
-    });
+    let data_ids = snapshot
+        .running()
+        .filter_map(|broker| Some((broker.name(), broker.status()?.data_id.as_deref()?)));
     let state = &snapshot.cluster;
     CurrentData { state, data_ids: data_ids.collect(), now: snapshot.now }.recent_loss()
 }

@@ -60,9 +60,7 @@ pub(super) fn members(snapshot: &Snapshot) -> Option<Finding> {
 pub(super) fn is_blank_member(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     let has_failed_on_new_volume = || {
         broker.evidence.reading.is_none()
-            && Name::UpgradeLock
-                .pattern()
-                .is_match(&format!("{}{}", broker.logs.current, broker.logs.previous))
+            && broker.has_logged(Name::UpgradeLock)
             && replaced::replacement_evidence(snapshot, broker).is_some()
     };
 
@@ -86,7 +84,7 @@ pub(super) fn unguarded(snapshot: &Snapshot) -> Option<Finding> {
 
     let pod = snapshot.cluster.pod_spec()?;
     let (message, fix) = snapshot.running().find_map(|broker| {
-        let status = broker.probe.answer.as_ref().filter(|status| status.khepri == Some(true))?;
+        let status = broker.status().filter(|status| status.khepri == Some(true))?;
         blank_member_risk(pod, status.version.as_deref()?)
     })?;
     Some(Finding::forecast(ErrorCode::BlankVolume, message).fix(fix))

@@ -1,8 +1,6 @@
 //! Rules for brokers that start but never serve clients, because they're waiting for each other or
 //! the cluster rejects them.
 
-use regex::Regex;
-
 use super::cluster::is_empty_broker;
 use super::downgrade;
 use crate::diagnosis::catalog::Name;
@@ -95,7 +93,7 @@ pub(super) fn khepri_leader(snapshot: &Snapshot) -> Option<Finding> {
 }
 
 fn waits_for_tables(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
-    if gave_up(broker, Name::NoTables.pattern()) {
+    if broker.has_logged(Name::NoTables) {
         return true;
     }
 
@@ -119,7 +117,7 @@ fn waits_for_leader(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     let silent = silent_for(snapshot, broker).unwrap_or(i64::MAX).min(broker.running_for(snapshot));
     let is_stuck = silent > ELECTION || is_deadlocked(snapshot, broker);
     let waits = has_khepri && broker.phase() == BootPhase::MetadataStore && is_stuck;
-    (broker.pod.is_running() && waits) || gave_up(broker, Name::NoLeader.pattern())
+    (broker.pod.is_running() && waits) || broker.has_logged(Name::NoLeader)
 }
 
 /// Whether the broker needs peers that Kubernetes won't create until it has booted. There's no need
@@ -146,11 +144,6 @@ fn is_deadlocked(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     let Some(stopped) = reading.vm.as_ref().and_then(|vm| vm.downs.as_ref()) else { return false };
     let mut awaited = reading.members.iter().filter(|pod| !stopped.contains(pod));
     snapshot.running().next().is_none() && awaited.any(|pod| is_uncreated(&pod))
-}
-
-/// Whether the current or previous log shows that the wait timed out.
-fn gave_up(broker: &BrokerSnapshot, timeout: &Regex) -> bool {
-    broker.logs.iter().any(|log| timeout.is_match(log))
 }
 
 /// Returns the last line of the broker's log that shows how far it has booted.
@@ -272,7 +265,7 @@ fn wait_reason(snapshot: &Snapshot, others: &[&BrokerSnapshot]) -> (String, Opti
 /// Quotes the broker's log on why the last wait failed or, failing that, how far along the current
 /// one is.
 fn wait_log(broker: &BrokerSnapshot) -> Option<String> {
-    let message = match boot_failure::last_reasons(broker).into_iter().next() {
+    let message = match events::latest_reasons(&broker.logs).into_iter().next() {
         Some(reason) => reason,
         None if broker.phase().waits_for_tables() => events::without_stamp(last_step(broker)?),
         None => return None,

@@ -92,7 +92,7 @@ fn join_empty_brokers(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Optio
         r#"rabbitmqctl status | grep -qx "Queue count: 0" && rabbitmqctl stop_app"#,
         r#" && { rabbitmqctl join_cluster "$0"; s=$?; rabbitmqctl start_app && exit $s; }"#,
     );
-    let queues = |broker: &BrokerSnapshot| broker.probe.answer.as_ref()?.queues;
+    let queues = |broker: &BrokerSnapshot| broker.status()?.queues;
 
     // `max_by_key` picks the last of any ties, so reverse to prefer the first broker.
     let kept = brokers.iter().rev().max_by_key(|broker| queues(broker))?;
@@ -107,7 +107,7 @@ fn join_empty_brokers(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Optio
         return None;
     }
 
-    let node = &kept.probe.answer.as_ref()?.node;
+    let node = &kept.status()?.node;
     let pods = names(&outside);
 
     // Pods can't resolve each other's short names, so these brokers can never be a cluster.
@@ -132,7 +132,7 @@ fn join_empty_brokers(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Optio
 /// cluster.
 pub(super) fn is_empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     let is_alone = broker.members().is_some_and(|members| members == [broker.name()]);
-    let is_empty = broker.probe.answer.as_ref().is_some_and(|answer| answer.queues == Some(0));
+    let is_empty = broker.status().is_some_and(|answer| answer.queues == Some(0));
     if !is_alone || !is_empty {
         return false;
     }

@@ -169,11 +169,7 @@ fn protect_cookie(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
         "name": "protect-cookie",
         "image": broker.container.image,
         "command": ["sh", "-c", format!("chmod -f 400 {COOKIE_FILE} || true")],
-        "volumeMounts": [{
-            "name": mount.name,
-            "mountPath": mount.path(),
-            "subPath": mount.sub_path.as_deref().unwrap_or_default(),
-        }],
+        "volumeMounts": [mount.manifest()],
     });
     let pod = json!({
         "securityContext": {"fsGroupChangePolicy": "OnRootMismatch"},
@@ -195,7 +191,7 @@ pub(super) fn file_changed(snapshot: &Snapshot) -> Option<Finding> {
         others.push((place.to_string(), cookie.clone()));
     }
     for broker in snapshot.running() {
-        let file = broker.probe.answer.as_ref().and_then(|answer| answer.cookie_file.as_deref());
+        let file = broker.status().and_then(|answer| answer.cookie_file.as_deref());
         if let Some(cookie) = file.and_then(Fingerprint::from_hex) {
             others.push((format!("the cookie file on {}", broker.name()), cookie));
         }

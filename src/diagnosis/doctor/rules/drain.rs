@@ -7,7 +7,6 @@ use crate::error::code::ErrorCode;
 use crate::kube::objects::disruption_budget::DisruptionBudget;
 use crate::live::nodes::Eviction;
 use crate::live::state::PodState;
-use crate::rabbitmq::queues::ClusterQueues;
 use crate::text::mqctl;
 
 /// A hook with nothing to wait for finishes within this many seconds.
@@ -113,10 +112,8 @@ fn wait(snapshot: &Snapshot, remark: &str) -> Fix {
 }
 
 fn stop_safety(snapshot: &Snapshot, pod: &str) -> StopSafety {
-    let reports = snapshot.running().filter_map(|broker| broker.probe.queues.as_ref());
-    let mut answers = snapshot.running().filter_map(|broker| broker.probe.answer.as_ref());
-    let uses_khepri = answers.any(|answer| answer.khepri == Some(true));
-    StopSafety::of(pod, ClusterQueues::mildest(reports), uses_khepri)
+    let uses_khepri = snapshot.statuses().any(|answer| answer.khepri == Some(true));
+    StopSafety::of(pod, snapshot.impaired_queues(), uses_khepri)
 }
 
 fn stop_cost(safety: &StopSafety, pod: &str) -> String {

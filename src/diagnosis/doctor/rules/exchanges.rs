@@ -17,7 +17,7 @@ pub(super) fn missing_type(snapshot: &Snapshot) -> Vec<Finding> {
     // All brokers have the same exchanges, but each has its own plugins.
     let mut by_type = BTreeMap::new();
     for broker in snapshot.running() {
-        let report = broker.probe.answer.as_ref().and_then(|it| it.broken_exchanges.as_ref());
+        let report = broker.status().and_then(|it| it.broken_exchanges.as_ref());
         for (kind, exchanges) in report.into_iter().flatten() {
             let (_, brokers) = by_type.entry(one_line(kind)).or_insert((exchanges, Vec::new()));
             brokers.push(broker);

@@ -26,7 +26,7 @@ fn by_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let reading = reading_with_file(broker)?;
     let path = format!("{}/{}/force_load", snapshot.names.data_dir, reading.node);
 
-    let fix = if snapshot.interrupted_recovery().is_some() {
+    let fix = if snapshot.cluster.journal.recovery.is_some() {
         Fix::operation(mqctl!["recover", snapshot.profile.name])
     } else {
         Fix::in_place(snapshot.target.exec(broker.name(), &["rm", &path]))
@@ -53,7 +53,7 @@ fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
         if is_in_template(brokers.first()?) { "the StatefulSet" } else { "the pod or the image" };
     let finding = still_enabled(&brokers).evidence(format!("it's set in {place}"));
 
-    Some(match snapshot.interrupted_recovery() {
+    Some(match &snapshot.cluster.journal.recovery {
         Some(recovery) => finding
             .evidence(format!("a recovery ({}) was interrupted", recovery.strategy.word()))
             .fix(Fix::operation(mqctl!["recover", snapshot.profile.name])),

@@ -124,8 +124,7 @@ pub(super) fn frozen(snapshot: &Snapshot) -> Option<Finding> {
 }
 
 fn frozen_image(broker: &BrokerSnapshot) -> Option<FrozenImage> {
-    let reported = broker.probe.answer.as_ref().and_then(|status| status.version.as_deref());
-    FrozenImage::detect(image(broker), reported.or(broker.pod.tag())?)
+    FrozenImage::detect(image(broker), broker.version()?)
 }
 
 /// Prefers the broker's own image to those of the other containers.

@@ -16,7 +16,7 @@ use crate::text::mqctl;
 /// Returns the predictions with these codes. The broker count, missing volumes and secrets have
 /// their own rules, and the configuration and disruption budgets aren't linted here.
 pub(super) fn forecasts(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding> {
-    if snapshot.interrupted_recovery().is_some() || !snapshot.all_brokers_running() {
+    if snapshot.cluster.journal.recovery.is_some() || !snapshot.all_brokers_running() {
         return Vec::new();
     }
 

@@ -127,8 +127,7 @@ fn has_failed_to_boot(broker: &BrokerSnapshot) -> bool {
 
 /// Whether the current or previous start timed out waiting for other brokers.
 pub(super) fn gave_up_on_peers(broker: &BrokerSnapshot) -> bool {
-    let timeouts = [Name::NoTables, Name::NoLeader].map(Name::pattern);
-    timeouts.iter().any(|it| broker.logs.iter().any(|log| it.is_match(log)))
+    broker.has_logged(Name::NoTables) || broker.has_logged(Name::NoLeader)
 }
 
 /// A healthy broker may fail once, for example because its name doesn't resolve yet.

@@ -94,8 +94,7 @@ pub(super) fn startup_probe(snapshot: &Snapshot) -> Option<Finding> {
 
 /// Whether the broker is too old to ever pass the operator's startup probe.
 pub(super) fn lacks_startup_check(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
-    let reported = broker.probe.answer.as_ref().and_then(|answer| answer.version.as_deref());
-    let version = reported.or_else(|| broker.pod.tag()).and_then(Version::parse);
+    let version = broker.version().and_then(Version::parse);
 
     snapshot.target.has_operator
         && snapshot.template_field("startupProbe")["httpGet"]["path"] == STARTUP_CHECK

@@ -81,7 +81,7 @@ pub(super) fn readiness(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
         matches!(problem.code, Maintenance | Listener | Loopback | DiskAlarm | Mem)
             && problem.is_about(broker.name())
     });
-    let uptime = broker.probe.answer.as_ref()?.uptime?;
+    let uptime = broker.status()?.uptime?;
     let is_explained = is_explained
         || has_old_password(snapshot, broker)
         || listeners::explains_probe(snapshot, ProbeKind::Readiness);

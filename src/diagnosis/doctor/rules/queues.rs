@@ -20,8 +20,7 @@ use crate::text::mqctl;
 /// Source: RabbitMQ documentation, Quorum Queues, "Leader Election"; Classic Queues; seen with
 /// 3.10.8, 4.0.5 and 4.3.6.
 pub(super) fn queues(snapshot: &Snapshot) -> Vec<Finding> {
-    let answers = snapshot.running().filter_map(|broker| broker.probe.queues.as_ref());
-    let Some(cluster) = ClusterQueues::mildest(answers) else { return Vec::new() };
+    let Some(cluster) = snapshot.impaired_queues() else { return Vec::new() };
 
     let faults = queue_faults::find(cluster, &snapshot.cluster.expected_pods(&snapshot.names));
     let (running, down): (Vec<&QueueFault<'_>>, Vec<_>) =

@@ -12,6 +12,7 @@ use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, boot_failure}
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::diagnosis::outage::strategy::next_step::last_resort;
 use crate::error::code::ErrorCode;
+use crate::rabbitmq::log::events;
 use crate::rabbitmq::versions::Series;
 use crate::text::mqctl;
 
@@ -72,8 +73,7 @@ pub(super) fn interrupted_migration(snapshot: &Snapshot) -> Option<Finding> {
         return Some(finding.fix(drain.then(Fix::operation(command))).risk(loss));
     }
 
-    let mut answers = snapshot.running().filter_map(|broker| broker.probe.answer.as_ref());
-    answers.find(|status| status.has_interrupted_migration == Some(true))?;
+    snapshot.statuses().find(|status| status.has_interrupted_migration == Some(true))?;
 
     let resume = match snapshot.cluster.unfinished(&snapshot.profile) {
         Some(operation) if operation.kind.deploys() => operation.finish,
@@ -139,7 +139,7 @@ pub(super) fn reasons_with(broker: &BrokerSnapshot, cause: Name) -> Option<Vec<S
     }
 
     let cause = cause.pattern();
-    let mut reasons = boot_failure::last_reasons(broker);
+    let mut reasons = events::latest_reasons(&broker.logs);
     reasons.sort_by_key(|reason| !cause.is_match(reason));
     cause.is_match(reasons.first()?).then_some(reasons)
 }

@@ -118,7 +118,7 @@ pub(super) fn scaled_down(snapshot: &Snapshot) -> Option<Finding> {
     // purpose.
     let is_on_purpose = ordinals.start > 0
         || snapshot.active_lease().is_some()
-        || snapshot.interrupted_recovery().is_some()
+        || snapshot.cluster.journal.recovery.is_some()
         || explaining_operation(snapshot).is_some();
     if replicas == 0 || replicas >= desired || is_on_purpose {
         return None;

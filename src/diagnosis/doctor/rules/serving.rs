@@ -44,7 +44,7 @@ pub(super) fn problems(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding>
 /// Also reports closed virtual hosts that the verdict tolerates because others are open.
 pub(super) fn closed_vhosts(snapshot: &Snapshot) -> Option<Finding> {
     let finding = snapshot.running().find_map(|broker| {
-        let serving = broker.probe.answer.as_ref()?.serving.as_ref()?;
+        let serving = broker.status()?.serving.as_ref()?;
         health::closed_vhosts(&snapshot.target, broker.name(), serving)
     })?;
 
@@ -63,11 +63,8 @@ pub(super) fn closed_vhosts(snapshot: &Snapshot) -> Option<Finding> {
 /// ready.
 /// Source: RabbitMQ documentation, Monitoring, "Health Checks".
 pub(super) fn frozen(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let is_reached = snapshot
-        .running()
-        .filter_map(|peer| peer.probe.answer.as_ref()?.reachable.as_ref())
-        .flatten()
-        .any(|reached| pod_of(reached) == broker.name());
+    let mut reached = snapshot.statuses().flat_map(|peer| peer.reachable.iter().flatten());
+    let is_reached = reached.any(|reached| pod_of(reached) == broker.name());
     if !broker.probe.has_timed_out || !broker.pod.is_no_longer_ready() || is_reached {
         return None;
     }

@@ -30,7 +30,7 @@ pub(super) fn databases(snapshot: &Snapshot) -> Vec<Finding> {
 pub(super) fn quorum_queues(snapshot: &Snapshot) -> Option<Finding> {
     let mut by_queue: BTreeMap<&QueueName, Vec<(&str, &OrphanedMember)>> = BTreeMap::new();
     for broker in snapshot.running() {
-        let orphans = broker.probe.answer.as_ref().and_then(|it| it.orphaned_queues.as_ref());
+        let orphans = broker.status().and_then(|it| it.orphaned_queues.as_ref());
         for member in orphans.into_iter().flatten() {
             by_queue.entry(&member.queue).or_default().push((broker.name(), member));
         }

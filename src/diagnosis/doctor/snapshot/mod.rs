@@ -32,7 +32,6 @@ use crate::live::boot_definitions::BootDefinitions;
 use crate::live::client_path::ClientPath;
 use crate::live::discovery::Correction;
 use crate::live::failed_read::FailedRead;
-use crate::live::journal::recovery::RecoveryInProgress;
 use crate::live::nodes::Eviction;
 use crate::live::references::MissingReference;
 use crate::live::state::helm_records::HelmRecords;
@@ -40,6 +39,7 @@ use crate::live::state::{BrokerPod, ClusterState, Existence, PodState, VolumeCla
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::log::{Logs, trusted};
+use crate::rabbitmq::queues::ClusterQueues;
 use crate::rabbitmq::well_known_passwords::DEFAULTS;
 use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
@@ -193,10 +193,8 @@ impl Snapshot {
             brokers.push(BrokerSnapshot::new(reading, probe, names, &cluster, &saved));
         }
 
-        let answers: Vec<_> = brokers
-            .iter()
-            .filter_map(|broker| Some((broker.name(), broker.probe.answer.as_ref()?)))
-            .collect();
+        let answers: Vec<_> =
+            brokers.iter().filter_map(|broker| Some((broker.name(), broker.status()?))).collect();
         cluster.drop_spent_record(&answers);
         let expected = &ExpectedHealth::of(release);
         let problems =
@@ -247,11 +245,21 @@ impl Snapshot {
         self.brokers.iter().filter(|broker| broker.runs())
     }
 
+    /// The responses of the running brokers.
+    pub(crate) fn statuses(&self) -> impl Iterator<Item = &BrokerStatus> {
+        self.running().filter_map(BrokerSnapshot::status)
+    }
+
+    /// The impaired queues, according to the broker that sees the fewest problems.
+    pub(crate) fn impaired_queues(&self) -> Option<&ClusterQueues> {
+        ClusterQueues::mildest(self.running().filter_map(|broker| broker.probe.queues.as_ref()))
+    }
+
     /// The brokers that should have everything in place. Maintenance and a shutdown both close
     /// listeners and stop plugins.
     pub(crate) fn in_service(&self) -> impl Iterator<Item = (&BrokerSnapshot, &BrokerStatus)> {
         self.running().filter_map(|broker| {
-            let status = broker.probe.answer.as_ref()?;
+            let status = broker.status()?;
             let serving = status.serving.as_ref()?;
             let is_closed = serving.in_maintenance || !serving.closed_ports.is_empty();
             (!is_closed && broker.pod.state != PodState::Terminating).then_some((broker, status))
@@ -378,11 +386,6 @@ impl Snapshot {
         }
     }
 
-    /// Returns the recovery that an earlier run left unfinished.
-    pub fn interrupted_recovery(&self) -> Option<RecoveryInProgress> {
-        self.cluster.journal.recovery.clone()
-    }
-
     pub fn kubectl(&self, words: &[&str]) -> Command {
         self.target.kubectl(words)
     }
@@ -417,12 +420,7 @@ impl Snapshot {
 
 impl BrokerSnapshot {
     pub(crate) fn look_up(&self, kind: NameKind, name: &str) -> Option<Lookup> {
-        kind.look_up(name, self.probe.answer.as_ref()?)
-    }
-
-    /// Whether the broker's container has ever run in this pod.
-    pub(crate) fn has_started(&self) -> bool {
-        self.pod.started.is_some() || self.pod.restarts > 0
+        kind.look_up(name, self.status()?)
     }
 
     fn new(
@@ -483,6 +481,21 @@ impl BrokerSnapshot {
     /// Returns whether the broker is serving clients.
     pub fn runs(&self) -> bool {
         self.evidence.runs
+    }
+
+    /// Whether `message` is in the log of this run or the previous one.
+    pub(crate) fn has_logged(&self, message: Name) -> bool {
+        self.logs.iter().any(|log| message.pattern().is_match(log))
+    }
+
+    /// What the broker said about itself, if it responded.
+    pub(crate) fn status(&self) -> Option<&BrokerStatus> {
+        self.probe.answer.as_ref()
+    }
+
+    /// The version that the broker reports, or else its image tag.
+    pub(crate) fn version(&self) -> Option<&str> {
+        self.status().and_then(|status| status.version.as_deref()).or(self.pod.tag())
     }
 
     /// Whether clients should be able to reach the broker, but can't. Even a running broker gets
@@ -555,7 +568,7 @@ impl BrokerSnapshot {
 
     /// Returns the pods of the brokers that this broker counts as members of its cluster.
     pub fn members(&self) -> Option<Vec<String>> {
-        let members = self.probe.answer.as_ref()?.members.as_ref()?;
+        let members = self.status()?.members.as_ref()?;
         Some(members.iter().map(|member| pod_of(member)).collect())
     }
 
@@ -572,7 +585,7 @@ impl BrokerSnapshot {
 
     /// Returns the fingerprint of the Erlang cookie in use, falling back to the one on the volume.
     pub fn cookie(&self) -> Option<String> {
-        let running = self.probe.answer.as_ref().and_then(|answer| answer.cookie.as_deref());
+        let running = self.status().and_then(|answer| answer.cookie.as_deref());
         match running.and_then(Fingerprint::from_hex) {
             Some(fingerprint) => Some(fingerprint.long()),
             None => self.evidence.reading.as_ref()?.cookie.clone(),

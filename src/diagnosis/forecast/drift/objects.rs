@@ -3,6 +3,7 @@
 
 use super::{Difference, DriftInput, DriftKind, Remedy, exposure};
 use crate::chart::{self, ChartRef};
+use crate::live::state::pod::image_parts;
 use crate::live::state::pod::is_same_tag;
 use crate::live::state::{BrokerSet, ClusterState, VolumeClaim};
 use crate::profile::helm::expected_digest;
@@ -70,7 +71,7 @@ fn as_deployed(input: &DriftInput<'_>, set: &BrokerSet) -> Profile {
     let mut deployed = input.profile().clone();
     deployed.replicas = set.replicas;
 
-    if let Some((repository, tag)) = image_of(input, set).and_then(split_image) {
+    if let Some((repository, tag)) = image_of(input, set).and_then(image_parts) {
         deployed.image = Image { repository: repository.to_owned(), tag: tag.to_owned() };
     }
     if let Some(size) = template_size(set).and_then(|size| size.parse().ok()) {
@@ -126,7 +127,7 @@ pub(crate) fn replicas(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Differ
 fn image(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let Image { repository, tag } = &input.profile().image;
     let live = image_of(input, set)?;
-    let (live_repository, live_tag) = split_image(live)?;
+    let (live_repository, live_tag) = image_parts(live)?;
 
     let is_same_repository = match input.profile().chart {
         ChartRef::Builtin => live_repository == repository,
@@ -152,7 +153,7 @@ fn image(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
 /// different tag always counts, because upgrades depend on the version.
 fn image_of<'a>(input: &DriftInput<'_>, set: &'a BrokerSet) -> Option<&'a str> {
     let image = set.pod_spec().container(&input.release.target.container)?.image.as_deref()?;
-    let (_, tag) = split_image(image)?;
+    let (_, tag) = image_parts(image)?;
 
     let is_from_profile = is_same_tag(tag, &input.profile().image.tag)
         && is_image_as_deployed(input, set)
@@ -175,14 +176,6 @@ fn has_new_image(input: &DriftInput<'_>) -> bool {
     let applied = input.state.secret_annotations.profile.as_deref().and_then(record::decode);
     let applied = applied.and_then(|text| yaml::parse_lenient(&text).ok());
     applied.is_some_and(|applied| applied["image"] != input.profile().text.fields()["image"])
-}
-
-/// Splits an image into repository and tag. A digest counts as part of the tag, and a registry port
-/// as part of the repository.
-fn split_image(image: &str) -> Option<(&str, &str)> {
-    let end = image.find('@').unwrap_or(image.len());
-    let (repository, _) = image[..end].rsplit_once(':').filter(|(_, tag)| !tag.contains('/'))?;
-    Some((repository, &image[repository.len() + 1..]))
 }
 
 /// Reports a `podManagementPolicy` other than the one that the profile or its chart requires.
@@ -446,22 +439,4 @@ fn missing_object(input: &DriftInput<'_>, kind: DriftKind, object: &str, name: &
         format!("{object} {name} is missing"),
         Remedy::helm_upgrade(input.profile()),
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn splits_an_image_at_its_last_colon() {
-        assert_eq!(
-            split_image("rabbitmq:4.3.6-management"),
-            Some(("rabbitmq", "4.3.6-management"))
-        );
-        assert_eq!(
-            split_image("registry:5000/mq/rabbitmq:4.0@sha256:ab"),
-            Some(("registry:5000/mq/rabbitmq", "4.0@sha256:ab"))
-        );
-        assert_eq!(split_image("registry:5000/mq/rabbitmq"), None);
-    }
 }

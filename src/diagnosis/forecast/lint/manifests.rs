@@ -82,12 +82,6 @@ impl<'a> LintedWorkload<'a> {
         })
     }
 
-    /// The pods' label selector, in kubectl syntax.
-    pub(super) fn selector(&self) -> String {
-        let labels = self.spec.selector.match_labels.iter();
-        labels.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
-    }
-
     /// The first Service that exposes one of these ports outside the cluster.
     pub(super) fn external_service(&self, ports: &[u64]) -> Option<&'a Value> {
         let exposes_port = |service: Service| {

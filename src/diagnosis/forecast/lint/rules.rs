@@ -13,6 +13,7 @@ use crate::diagnosis::symptoms::probe_failure::ProbeKind;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::container::{Probe, VolumeMount};
 use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::selector::Selector;
 use crate::kube::objects::{self, Service};
 use crate::live::state::pod::{PEER_CHECK, image_parts};
 use crate::rabbitmq::protocols::CLUSTERING_PORTS;
@@ -130,10 +131,7 @@ fn changing_node_name(workload: &LintedWorkload<'_>) -> Option<Finding> {
 /// persistent volume counts.
 fn keeps_its_data(workload: &LintedWorkload<'_>) -> bool {
     let mounts = &workload.broker.volume_mounts;
-    let nearest = mounts
-        .iter()
-        .filter(|mount| mount.contains(workload.manifests.base))
-        .max_by_key(|mount| mount.path().len());
+    let nearest = workload.broker.mount_of(workload.manifests.base);
 
     match nearest {
         Some(mount) => outlives_pod(workload, mount),
@@ -444,7 +442,8 @@ fn disruption_budget(workload: &LintedWorkload<'_>) -> Option<Finding> {
         workload.fix(ChartSetting::DisruptionBudget)
     } else {
         let create = ["create", "poddisruptionbudget", workload.manifests.name];
-        let flags = ["--selector", &workload.selector(), "--max-unavailable", "1"];
+        let selector = Selector::of(&workload.spec.selector.match_labels).to_string();
+        let flags = ["--selector", &selector, "--max-unavailable", "1"];
         Fix::in_place(workload.target.kubectl(&create).args(flags))
     };
     Some(warning(ErrorCode::PdbDrain, workload.stateful_set(), message, fix))

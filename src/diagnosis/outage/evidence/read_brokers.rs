@@ -26,7 +26,6 @@ use crate::rabbitmq::log::{Logs, events};
 use crate::rabbitmq::{self, BootPhase};
 use crate::system::parallel;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
-use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 
 pub(crate) struct ReadRequest<'a> {
@@ -131,9 +130,9 @@ pub(crate) fn read_brokers(context: &Context, request: &ReadRequest<'_>) -> Resu
 
     let ((logs, unread_log), answers) = parallel::both(
         || reader.read_for_diagnosis(&pods, &redactor),
-        || run_in_parallel(context, &calls, &SecretStore::default()),
+        || context.tools.run_all(&calls),
     );
-    let answers = answers?;
+    let answers = answers.into_iter().collect::<Result<Vec<_>>>()?;
     context.stop_if_interrupted()?;
 
     let mut outputs = PodOutput { logs, ..PodOutput::default() };
@@ -153,15 +152,6 @@ pub(crate) fn read_brokers(context: &Context, request: &ReadRequest<'_>) -> Resu
     }
     use_saved_readings(request, &mut brokers);
     Ok(BrokerReadings::new(request, brokers, outputs.failed, Vec::new()))
-}
-
-/// Fails only if a program cannot be started. Failed calls are returned like any other reply.
-pub(crate) fn run_in_parallel(
-    context: &Context,
-    calls: &[CommandSpec],
-    secrets: &SecretStore,
-) -> Result<Vec<CommandOutput>> {
-    context.tools.run_all_with_secrets(calls, secrets).into_iter().collect()
 }
 
 /// Reuses saved readings for missing pods to avoid reading their volumes again. That's only safe if

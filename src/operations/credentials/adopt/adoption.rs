@@ -341,7 +341,7 @@ impl DecisionInput<'_> {
                     replace
                 ]);
         }
-        let file = self.local.file_name();
+        let file = &self.local.file_title;
         failure
             .hint(text!["set a new password and keep the data: ", replace])
             .hint(format!("or write the old password to {file} (key `password`, mode 0600)"))

@@ -118,7 +118,7 @@ impl AdoptionRequest<'_> {
 fn require_writable(secrets: &SecretStore, local: &ResolvedCredentials) -> Result<()> {
     for kind in SecretKind::BOTH {
         if let Some(problem) = secrets.get(kind).and_then(|secret| secret.validation_error(kind)) {
-            let message = format!("cannot write the {kind} to {}: {problem}", local.file_name());
+            let message = format!("cannot write the {kind} to {}: {problem}", local.file_title);
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).into());
         }
     }

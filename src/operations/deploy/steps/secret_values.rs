@@ -32,7 +32,7 @@ pub(crate) fn require_all(request: &ChangeRequest<'_>) -> Result<(), Failure> {
 
     let message = format!(
         "the profile refers to secret values that are neither in {} nor in Secret `{}`: {}",
-        credentials.file_name(),
+        credentials.file_title,
         request.release.names.secret_values,
         Vec::from_iter(missing).join(", ")
     );

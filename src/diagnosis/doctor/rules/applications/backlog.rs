@@ -219,7 +219,7 @@ fn next_alarm(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Alarm> {
         return None;
     }
     let broker = snapshot.running().find(|broker| broker.name() == queue.broker)?;
-    let status = broker.probe.answer.as_ref()?;
+    let status = broker.status()?;
 
     // Newer classic queues keep at most 2048 messages in memory, however long they are.
     let size = queue.size;

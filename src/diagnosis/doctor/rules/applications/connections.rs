@@ -110,8 +110,7 @@ pub(crate) fn earlier_churn(snapshot: &Snapshot) -> Option<Finding> {
     let traffic = &snapshot.applications.traffic;
     let open: usize = traffic.clients.values().map(|client| client.connections).sum();
     let closed = traffic.count(Counter::OpenedConnections).total.saturating_sub(open as u64);
-    let seconds =
-        snapshot.running().filter_map(|broker| broker.probe.answer.as_ref()?.uptime).max()?;
+    let seconds = snapshot.statuses().filter_map(|status| status.uptime).max()?;
     if closed < seconds.max(1000) || !of_applications(snapshot, churn).is_empty() {
         return None;
     }

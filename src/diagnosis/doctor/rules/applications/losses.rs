@@ -155,9 +155,8 @@ pub(crate) fn unroutable(snapshot: &Snapshot) -> Vec<Finding> {
 /// An RPC server consumes requests and replies through the default exchange.
 /// Source: rabbitmq/rabbitmq-server#6124.
 fn may_send_replies(snapshot: &Snapshot, publishers: &[&ClientId]) -> bool {
-    let versions = snapshot.running().filter_map(|it| it.probe.answer.as_ref()?.version.as_ref());
-    let counts_replies =
-        versions.filter_map(|version| Series::parse(version)).any(|it| it < ROUTES_REPLIES);
+    let mut versions = snapshot.statuses().filter_map(|it| Series::parse(it.version.as_ref()?));
+    let counts_replies = versions.any(|it| it < ROUTES_REPLIES);
 
     let traffic = &snapshot.applications.traffic;
     let consumes = |id: &&ClientId| traffic.clients.get(id).is_some_and(|it| it.consumers > 0);

@@ -99,7 +99,7 @@ fn add_pinned_log(
 
 /// How many bytes must be freed to clear the broker's disk alarm.
 fn missing_space(broker: &BrokerSnapshot) -> Option<u64> {
-    let status = broker.probe.answer.as_ref()?;
+    let status = broker.status()?;
     Some(status.disk_limit?.saturating_sub(status.disk_free?))
 }
 

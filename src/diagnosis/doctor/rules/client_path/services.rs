@@ -93,12 +93,10 @@ pub(crate) fn without_pods(snapshot: &Snapshot) -> Vec<Finding> {
             continue;
         }
 
-        let labels: Vec<String> =
-            selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let finding =
             Finding::info(ErrorCode::NoEndpoints, format!("Service {name} selects no pod"))
                 .subjects([name])
-                .evidence(format!("selector: {}", one_line(&labels.join(","))))
+                .evidence(format!("selector: {}", one_line(&Selector::of(selector).to_string())))
                 .fix(
                     select_brokers(snapshot, service).note("only if it's meant for these brokers"),
                 );

@@ -322,7 +322,7 @@ fn service_port(
         return None;
     }
 
-    let running = pod.broker.probe.answer.as_ref()?.applications.as_ref()?;
+    let running = pod.broker.status()?.applications.as_ref()?;
     let mut finding = match intended {
         Some(Protocol { plugin, .. }) if !running.iter().any(|name| name == plugin) => {
             fixes::plugins::provide(snapshot, pod.broker, plugin, finding)

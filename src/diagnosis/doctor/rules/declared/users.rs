@@ -19,7 +19,7 @@ pub(crate) fn missing(snapshot: &Snapshot) -> Option<Finding> {
         return None;
     }
 
-    let (profile, status) = (&snapshot.profile, broker.probe.answer.as_ref()?);
+    let (profile, status) = (&snapshot.profile, broker.status()?);
     let has_profile = profile.discovered.is_none();
     let mut finding = health::missing_user(&profile.name, has_profile, broker.name(), status)?;
 
