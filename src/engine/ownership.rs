@@ -5,6 +5,7 @@ use anyhow::Result;
 
 use super::{Action, Plan, Step};
 use crate::context::Context;
+use crate::context::operation::OperationKind;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -27,6 +28,19 @@ pub(super) fn protect_others(context: &Context, plan: &Plan) -> Result<Plan> {
     match affected_by(&plan).iter().find(|affected| plan.owners.allow(affected) != Some(true)) {
         Some(foreign) => Err(refusal(foreign).into()),
         None => Ok(plan),
+    }
+}
+
+/// Takes an earlier version's labels off mqctl's objects, because Argo CD 2 may prune them.
+pub(super) fn replace_old_labels(context: &Context, plan: &Plan) {
+    // `recover` saves what it has read only if the evidence ConfigMap hasn't changed meanwhile.
+    let changes_release = plan.lease_request().is_some() && !plan.only_reads_data;
+    // If another tool deploys the chart, mqctl may never have anything else to change.
+    let is_due = changes_release || context.operation == Some(OperationKind::InstallWithoutChart);
+
+    if is_due && plan.owners.has_old_labels(&plan.target) {
+        // The old labels still work, so a failure is no reason to hold up the plan.
+        context.tools.run(&kubectl::replace_old_labels(&plan.target)).ok();
     }
 }
 

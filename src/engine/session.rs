@@ -96,6 +96,7 @@ impl Context {
             Journals::new(self, plan, operation, secrets)
                 .end(&ExecutionReport::default(), &|| Ok(()));
             lease::remove_abandoned(self, plan);
+            ownership::replace_old_labels(self, plan);
             return Ok(ExitCode::Success);
         }
 
@@ -229,6 +230,7 @@ impl Context {
 
         let lock = ReleaseLease::new(self, plan);
         lock.acquire()?;
+        ownership::replace_old_labels(self, plan);
 
         // Until this is used, slow calls show their own spinner.
         let is_animated = self.interactivity == Interactivity::Interactive && !self.globals.quiet;

@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 use super::annotations::BOOTED_TAG;
 use super::objects::{Kind, ObjectName};
 use super::op::Op;
+use super::owner::MANAGED_BY;
 use super::read::Query;
-use super::target::Target;
+use super::target::{INSTANCE, Target};
 use crate::kube::connection::subject_of;
 use crate::kube::op::Effect;
 use crate::system::process::{CommandOutput, CommandSpec, Program, Retry, StdinPart};
@@ -283,6 +284,22 @@ fn patching_secret(target: &Target, secret: &str, command: CommandSpec) -> Op {
 /// Wraps a `kubectl patch`, `annotate` or `label` command. All three require the same permission.
 pub(super) fn patching(kind: Kind, command: CommandSpec) -> Op {
     Op::on_objects(command, &["patch"], &[kind])
+}
+
+/// Replaces an earlier version's labels on mqctl's own objects. Server-side apply wouldn't drop a
+/// label that `create` has set. kubectl goes on if one of the kinds is forbidden.
+pub(crate) fn replace_old_labels(target: &Target) -> CommandSpec {
+    // Secrets come last. As long as one has the old labels, the next run tries again.
+    let kinds = "configmaps,services,cronjobs,serviceaccounts,roles,rolebindings,secrets";
+    let selector = format!("{MANAGED_BY}=mqctl,{INSTANCE}={}", target.release);
+
+    let mut edits =
+        vec![target.own_selector(), format!("{INSTANCE}-"), format!("{}-", target.label)];
+    edits.dedup();
+
+    let mut command = call(target, &["label", kinds, "--selector", &selector, "--overwrite"]);
+    command.args.extend(edits);
+    command.with_retry(Retry::UnlessSent).with_timeout(Duration::from_secs(20))
 }
 
 // Annotations

@@ -22,6 +22,7 @@ enum Owner {
     /// mqctl, with the release name if the object records one.
     Mqctl {
         release: Option<String>,
+        has_old_labels: bool,
     },
     /// Helm or the operator, with the release name.
     Chart(String),
@@ -50,7 +51,8 @@ impl Owner {
         // A binding's Secret belongs to the application, whatever its name.
         if is_by_mqctl && objects::annotation(object, BINDING_OF).is_none() {
             let release = [RELEASE, VOLUME_READER_LABEL, INSTANCE].into_iter().find_map(label);
-            return Self::Mqctl { release: release.map(str::to_owned) };
+            let has_old_labels = label(MANAGED_BY).is_some() && label(INSTANCE) == release;
+            return Self::Mqctl { release: release.map(str::to_owned), has_old_labels };
         }
 
         chart_release.map_or(Self::Other, |release| Self::Chart(release.to_owned()))
@@ -100,5 +102,11 @@ impl Owners {
             Some(Owner::Chart(release)) => *may_be_of_chart && *release == target.release,
             Some(Owner::Other) => false,
         })
+    }
+
+    /// Whether any of mqctl's objects for this release still has an earlier version's labels.
+    pub(crate) fn has_old_labels(&self, target: &Target) -> bool {
+        let old = Owner::Mqctl { release: Some(target.release.clone()), has_old_labels: true };
+        self.0.values().flatten().any(|owner| *owner == old)
     }
 }

@@ -13,8 +13,8 @@ use crate::text::Command;
 /// The label that most charts put on their objects. Its value is the release name.
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
 
-/// The label with the release name on objects that mqctl creates itself. Argo CD 2 would prune
-/// objects that have [`INSTANCE`].
+/// The label with the release name on objects that mqctl creates itself. Earlier versions used
+/// [`INSTANCE`] and the chart's release label instead.
 pub(crate) const RELEASE: &str = "mqctl/release";
 
 /// The cluster, namespace and release that a run operates on. They're resolved at startup and

@@ -43,6 +43,9 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["scale", _, set, _, replicas, ..] => scale(cluster, set, replicas.parse().unwrap()),
 
         ["delete", words @ ..] => delete(cluster, words),
+        ["label", kinds, "--selector", selector, edits @ ..] => {
+            label_selected(cluster, kinds, selector, edits)
+        }
         ["label", object, labels @ ..] => label(cluster, object, labels),
         ["wait", ..] => Reply::default(),
         _ => return None,
@@ -293,6 +296,32 @@ fn patch_metadata(cluster: &Cluster, call: &Call, object: &str) -> Reply {
             object["metadata"][section].as_object_mut().unwrap().retain(|_, it| !it.is_null());
         }
     });
+    Reply::default()
+}
+
+fn label_selected(cluster: &Cluster, kinds: &str, selector: &str, edits: &[&str]) -> Reply {
+    let wanted: Vec<_> = selector.split(',').filter_map(|label| label.split_once('=')).collect();
+
+    for file in kinds.split(',').flat_map(|kind| cluster.files(&format!("{}.", singular(kind)))) {
+        let Some(mut object) = cluster.object(&file) else { continue };
+        let labels = &mut object.metadata.labels;
+        if !wanted.iter().all(|(key, value)| labels.get(*key).is_some_and(|it| it == value)) {
+            continue;
+        }
+
+        for edit in edits.iter().filter(|word| !word.starts_with('-')) {
+            match edit.split_once('=') {
+                Some((key, value)) => labels.insert(key.to_owned(), value.to_owned()),
+                None => labels.remove(edit.trim_end_matches('-')),
+            };
+        }
+
+        // This makes a later write fail if it's based on an earlier read.
+        if let Some(version) = &mut object.metadata.resource_version {
+            version.push('0');
+        }
+        cluster.store(&object);
+    }
     Reply::default()
 }
 
