@@ -7,15 +7,12 @@ use anyhow::Result;
 
 use super::execution::{Execution, timed_out};
 use super::{ExpectedHealth, Plan, StepId, Task, wait};
-use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::health;
 use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::failed_read::FailedRead;
 use crate::rabbitmq::{self, BrokerStatus, StatusQuery, alarm};
 use crate::system::secret::SecretStore;
@@ -52,10 +49,6 @@ impl VerifyHealth {
 }
 
 impl Task for VerifyHealth {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let prefetch = &self.prefetch;
         let is_partial = !run.report.absent.is_empty();

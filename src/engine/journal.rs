@@ -12,12 +12,10 @@ use super::comparison::Comparison;
 use super::execution::Execution;
 use super::report::ExecutionReport;
 use super::{Action, LeaseRequest, Loss, Plan, Task};
-use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::kube::kubectl;
-use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::{DeployOptions, Entry, Journal, Operation, Outcome, StoredJournal};
@@ -45,12 +43,8 @@ impl fmt::Debug for Record {
     }
 }
 
+/// Like the Lease, the journal is written by every plan, so no step lists those calls.
 impl Task for Record {
-    /// Like the Lease, the journal is written by every plan, so no step lists those calls.
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         run.record(&self.release, &*self.edit)
     }

@@ -1,5 +1,6 @@
 //! Plans, and how they run. A plan is a list of steps that mqctl can print, count, refuse and
-//! compare in a test. Planning is pure: `session` shows a plan, asks for consent and executes it.
+//! compare in a test. A planner may read the cluster and send dry runs, but it changes nothing:
+//! `session` shows a plan, asks for consent and executes it.
 
 use std::mem::take;
 use std::sync::Arc;

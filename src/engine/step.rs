@@ -333,8 +333,11 @@ impl Action {
 /// task is defined next to the feature that uses it.
 pub(crate) trait Task: Debug + Send + Sync {
     /// Every operation in the task that may change something, for the plan and the permission
-    /// check. Input that is only known at run time is left out.
-    fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op>;
+    /// check. Input that is only known at run time is left out. The default is for a task that only
+    /// reads, or only writes to a backup, local files or the journal.
+    fn ops(&self, _target: &Target, _names: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()>;
 

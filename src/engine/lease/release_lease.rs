@@ -6,14 +6,12 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::LeaseRequest;
-use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
 use crate::engine::{Plan, Task};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::lease::{self, HeldLease, Lease};
-use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
 use crate::system::clock::interruptible_sleep;
@@ -287,10 +285,6 @@ impl Drop for ReleaseLease<'_> {
 pub(crate) struct WaitForHolderToStop;
 
 impl Task for WaitForHolderToStop {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let pause = RENEWAL_INTERVAL + Duration::from_secs(5);
         interruptible_sleep(pause, &|| run.context.interrupted());

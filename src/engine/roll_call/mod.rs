@@ -13,12 +13,10 @@ use anyhow::Result;
 
 use super::execution::{CONTINUE, Execution};
 use super::{Plan, Step, Task};
-use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Metadata;
-use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::applications::{Addresses, Applications, PodScan, Source, Wanted, Workload};
 use crate::live::journal::SavedClients;
@@ -296,10 +294,6 @@ pub(crate) fn note_restart(run: &mut Execution<'_>) {
 pub(crate) struct CheckApplications;
 
 impl Task for CheckApplications {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Some(roll_call) = run.roll_call.as_mut() else { return Ok(()) };
         if !roll_call.is_due {

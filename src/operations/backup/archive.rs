@@ -164,10 +164,6 @@ fn read(run: &Execution<'_>, backup: &Backup, copy: &BrokerCopy, to: &mut dyn Wr
 pub(crate) struct CheckArchives(pub(crate) Arc<Backup>);
 
 impl Task for CheckArchives {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Self(backup) = self;
         backup.manifest.copies.iter().try_for_each(|copy| read(run, backup, copy, &mut io::sink()))

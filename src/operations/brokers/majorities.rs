@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::diagnosis::health::queue_faults::{self, QueueFault};
 use crate::engine::execution::{Execution, timed_out};
@@ -14,8 +13,6 @@ use crate::engine::roll_call::CheckApplications;
 use crate::engine::{Guard, Step, Task, wait};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::queues::fetch_queues;
 use crate::live::refusals::{refusal, unreadable_queues};
@@ -207,10 +204,6 @@ pub(super) fn wait_until_safe_to_stop(
 struct WaitForMajorities(String);
 
 impl Task for WaitForMajorities {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Self(pod) = self;
         let list_queues = queues::list(&run.plan.target, pod);

@@ -78,10 +78,6 @@ fn is_builtin(live: &Live) -> bool {
 struct RecordShutdown;
 
 impl Task for RecordShutdown {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let report = ask_first_broker(run)?;
         let is_serving = report.running == Some(true);

@@ -6,12 +6,10 @@ use serde_json::{Value, json};
 
 use super::kubectl::{self, Grace};
 use super::{guards, stuck_pods};
-use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::{Condition, Step, Task, wait};
 use crate::kube::kubectl::reclaim_fields;
 use crate::kube::op::{Effect, Op};
-use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::{Journal, SavedStatefulSet};
 
@@ -34,10 +32,6 @@ pub(crate) fn save_latest_and_remove(live: &Live, step: Step) -> Step {
 struct SaveLatest;
 
 impl Task for SaveLatest {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let set = wait::observe(run, &[])?.0.context("the StatefulSet no longer exists")?;
         let saved = SavedStatefulSet::new(&set.manifest);

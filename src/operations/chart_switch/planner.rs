@@ -9,7 +9,6 @@ use super::helm_history::ClearPending;
 use super::kept_objects::KeptObjects;
 use super::way_back::OldRevision;
 use super::{Switch, preconditions};
-use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::forecast::lint;
@@ -20,8 +19,6 @@ use crate::engine::{Condition, Deploy, Plan, Step, StepId, Task, Verb, chart_rev
 use crate::helm::HelmRelease;
 use crate::kube::annotations::{BOOTED_TAG, PROFILE};
 use crate::kube::kubectl;
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::{ChartSwitch, Operation};
 use crate::live::preview::render::chart_values;
@@ -204,10 +201,6 @@ struct Begin {
 }
 
 impl Task for Begin {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let release = &self.release;
         let mut record = self.record.clone();
@@ -226,10 +219,6 @@ impl Task for Begin {
 struct CompareService(Release);
 
 impl Task for CompareService {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let journal = run.journal();
         let Some(switch) = journal.chart_switch() else { return Ok(()) };

@@ -7,13 +7,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
-use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::{Step, Task, Verb};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::credentials::generated_passwords::GeneratedPasswords;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
@@ -108,10 +105,6 @@ impl CopyToFile {
 }
 
 impl Task for CopyToFile {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         // The profile may be in a read-only checkout.
         if let Err(error) = self.write() {

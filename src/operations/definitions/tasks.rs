@@ -90,10 +90,6 @@ pub(crate) struct VerifyDeleted {
 }
 
 impl Task for VerifyDeleted {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let exported = backup::fetch(run.context, &run.plan.target, &self.pod)?;
         let remaining = exported.remaining(&self.entries);

@@ -8,7 +8,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::chart::ResourceNames;
 use crate::diagnosis::forecast::drift::exposure::missing_address;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
@@ -17,8 +16,6 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::pod::Pod;
 use crate::kube::objects::{self, Service};
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::observe::events;
 use crate::live::state::external_service::{ExternalAddress, ServiceSummary};
 use crate::profile::exposure::host_port;
@@ -47,10 +44,6 @@ pub(super) struct AddressCheck {
 }
 
 impl Task for AddressCheck {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let address = self.wait_for_address(run)?;
         let reachable = self.try_connect(run, &address)?;

@@ -5,7 +5,6 @@ use anyhow::Result;
 use super::selection::depends_on_shovel;
 use super::transfer::ClusterEndpoint;
 use super::{endpoint, is_rerouted, new_profile, ready_endpoint};
-use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::engine::execution::Execution;
@@ -13,8 +12,6 @@ use crate::engine::report::TaskOutput;
 use crate::engine::{Plan, Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::Migration;
 use crate::live::refusals::refusal;
@@ -146,10 +143,6 @@ fn rerouted_warning(live: &Live) -> Option<Text> {
 struct LocateMessages(Vec<ClusterEndpoint>);
 
 impl Task for LocateMessages {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         for endpoint in &self.0 {
             let line = describe(&endpoint.name, endpoint.fetch_inventory(run)?.as_ref());

@@ -5,7 +5,6 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::{Recovery, RecoveryInput, publish};
-use crate::chart::ResourceNames;
 use crate::diagnosis::outage::evidence::absence::Absence;
 use crate::diagnosis::outage::strategy::Strategy;
 use crate::engine::execution::Execution;
@@ -13,7 +12,6 @@ use crate::engine::{Condition, Plan, Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
 use crate::kube::op::{Effect, Op};
-use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
 use crate::live::Live;
 use crate::live::journal::recovery::CutOffBroker;
@@ -281,10 +279,6 @@ impl Recovery<'_> {
 struct RequireHeld(Vec<String>);
 
 impl Task for RequireHeld {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Plan { target, names, .. } = run.plan;
         let mut wanted = vec![

@@ -4,7 +4,6 @@
 use anyhow::Result;
 
 use super::Recovery;
-use crate::chart::ResourceNames;
 use crate::diagnosis::outage::evidence::broker_reading::BrokerReading;
 use crate::diagnosis::outage::evidence::probe_script::script;
 use crate::diagnosis::outage::evidence::{BrokerEvidence, Conclusion};
@@ -13,8 +12,6 @@ use crate::engine::{Condition, Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::system::process::StdinPart;
 use crate::text::mqctl;
 
@@ -57,10 +54,6 @@ struct RereadEvidence {
 }
 
 impl Task for RereadEvidence {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let plan = run.plan;
         let mut has_loaded = false;

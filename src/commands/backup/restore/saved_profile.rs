@@ -10,12 +10,11 @@ use serde_json::Value;
 
 use super::RestoreArgs;
 use crate::chart::lookup::LookupPolicy;
-use crate::chart::{ChartLocation, ChartRef, ResourceNames};
+use crate::chart::{ChartLocation, ChartRef};
 use crate::context::Context;
 use crate::engine::execution::Execution;
 use crate::engine::{Plan, Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
-use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::credentials::approval::{Approval, Request};
 use crate::live::observe::fetch_object;
@@ -312,10 +311,6 @@ impl WriteFiles {
 }
 
 impl Task for WriteFiles {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, _: &mut Execution<'_>) -> Result<()> {
         self.files.write(&self.dir)
     }

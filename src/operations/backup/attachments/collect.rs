@@ -12,14 +12,12 @@ use serde_json::Value;
 use super::{
     Attachments, Content, FILE, checksum, files, own_secrets, referenced, schedule_secret,
 };
-use crate::chart::{ChartLocation, EmbeddedChart, ResourceNames};
+use crate::chart::{ChartLocation, EmbeddedChart};
 use crate::context::Context;
 use crate::engine::execution::Execution;
 use crate::engine::{Step, Task};
 use crate::kube::objects::reference::ReferencedKind;
 use crate::kube::objects::{self, Kind};
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::references;
 use crate::operations::backup::repository::{Backup, Repository};
 use crate::operations::backup::volumes::Volumes;
@@ -190,10 +188,6 @@ struct WriteAttachments {
 }
 
 impl Task for WriteAttachments {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, _: &mut Execution<'_>) -> Result<()> {
         let Backup { repository, entry, .. } = &*self.backup;
         let json = serde_json::to_vec(&self.attachments)?;

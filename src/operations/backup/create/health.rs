@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 
-use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
@@ -12,8 +11,6 @@ use crate::engine::health::LIMIT as SETTLING;
 use crate::engine::{ExpectedHealth, Plan, Step, Task, Verb, report, wait};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::failed_read::FailedRead;
 use crate::profile::Release;
@@ -90,10 +87,6 @@ pub(super) fn check_afterwards(release: &Release) -> Step {
 struct WarnOfProblems(ExpectedHealth);
 
 impl Task for WarnOfProblems {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let problem = self
             .await_health(run)

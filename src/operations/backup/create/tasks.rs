@@ -147,10 +147,6 @@ pub(super) struct PrepareRepository {
 }
 
 impl Task for PrepareRepository {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, _: &mut Execution<'_>) -> Result<()> {
         let Backup { repository, entry, .. } = &*self.backup;
         repository.prepare()?;
@@ -163,10 +159,6 @@ impl Task for PrepareRepository {
 pub(super) struct CountMessages(pub(super) String);
 
 impl Task for CountMessages {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let counts = counts::fetch(run, &self.0)?;
         run.report.output::<Results>().counts.push((self.0.clone(), counts));
@@ -240,10 +232,6 @@ impl CopyVolume {
 pub(super) struct WriteManifest(pub(super) Arc<Backup>);
 
 impl Task for WriteManifest {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Backup { repository, entry, manifest } = &*self.0;
         let mut manifest = manifest.clone();
@@ -276,10 +264,6 @@ pub(super) struct DeleteBackups {
 }
 
 impl Task for DeleteBackups {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     /// A failure is only a warning, since the new backup is complete and the next one can retry.
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         if let Err(error) = self.repository.delete(&self.entries) {

@@ -112,10 +112,6 @@ fn await_leaders(run: &Execution<'_>, manifest: &Manifest, size: usize) -> Resul
 pub(crate) struct MarkVerified(pub(super) Arc<Backup>);
 
 impl Task for MarkVerified {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         // The repository may be read-only for this user.
         if !run.report.output::<CountComparison>().has_losses()

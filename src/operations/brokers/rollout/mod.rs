@@ -161,10 +161,6 @@ struct Measure {
 }
 
 impl Task for Measure {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Release { target, names, .. } = &self.release;
         let earlier = run.journal().rollout;

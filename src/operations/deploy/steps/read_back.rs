@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::chart::ResourceNames;
 use crate::definitions::DefinitionsFile;
 use crate::diagnosis::forecast::drift::{Difference, DriftInput, DriftKind};
 use crate::engine::execution::{Execution, timed_out};
@@ -13,8 +12,6 @@ use crate::engine::report::TaskOutput;
 use crate::engine::{Step, Task, Verb, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::credentials::users::UserState;
 use crate::live::state::ClusterState;
 use crate::operations::deploy::release_change::ReleaseChange;
@@ -105,10 +102,6 @@ impl CompareWithProfile {
 }
 
 impl Task for CompareWithProfile {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let release = &self.release;
         let state = wait_for_objects(run, release)?;

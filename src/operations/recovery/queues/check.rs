@@ -8,14 +8,11 @@ use anyhow::Result;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::chart::ResourceNames;
 use crate::diagnosis::catalog::discarded;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::engine::{Task, wait};
 use crate::error::{ErrorKind, Failure};
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::logs::{BrokerLog, LogReader};
 use crate::operations::recovery::take_over::list;
 use crate::rabbitmq::log::stamp;
@@ -38,10 +35,6 @@ pub(crate) struct CountQueueMessages {
 }
 
 impl Task for CountQueueMessages {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let reply = run.run(&queues::list_with_counts(&run.plan.target, &self.pod))?;
         let before = queues::read(&reply).ok().map(QueueOverview::from);
@@ -67,10 +60,6 @@ pub(crate) struct WaitForQueueLeaders {
 }
 
 impl Task for WaitForQueueLeaders {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let absent = &run.report.absent;
         let mut pods = std::iter::once(&self.pod).chain(&run.plan.names.pods);

@@ -64,10 +64,6 @@ impl Task for RepairQueues {
 pub(crate) struct VerifyQueues(pub(crate) QueueCheck);
 
 impl Task for VerifyQueues {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Self(check) = self;
         let pods = &run.plan.names.pods;
