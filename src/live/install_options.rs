@@ -61,23 +61,24 @@ impl InstallOptions {
 
 /// Never fails. Problems with the cluster or a tool are reported in `missing`.
 pub(crate) fn fetch(tools: &Tools, target: &Target) -> InstallOptions {
+    let (options, helm) =
+        parallel::both(|| fetch_without_helm(tools, target), || tools.run(&helm::version()));
+    with_helm(options, &helm)
+}
+
+pub(crate) fn fetch_without_helm(tools: &Tools, target: &Target) -> InstallOptions {
     let lists = kubectl::list_all(target, "namespaces,storageclasses,persistentvolumes");
-    let calls = [kubectl::versions(target), helm::version()];
-    let (objects, replies) = parallel::both(|| tools.read(&lists), || tools.run_all(&calls));
-    parse(objects, &replies[0], &replies[1])
+    let (objects, versions) =
+        parallel::both(|| tools.read(&lists), || tools.run(&kubectl::versions(target)));
+    parse(objects, &versions)
 }
 
-/// The unmet prerequisites among the Kubernetes, kubectl and Helm versions.
+/// The unmet prerequisites among the Kubernetes and kubectl versions.
 pub(crate) fn version_problems(tools: &Tools, target: &Target) -> Vec<String> {
-    let replies = tools.run_all(&[kubectl::versions(target), helm::version()]);
-    parse(Objects(Vec::new()), &replies[0], &replies[1]).missing
+    parse(Objects(Vec::new()), &tools.run(&kubectl::versions(target))).missing
 }
 
-fn parse(
-    objects: Objects,
-    versions: &Result<CommandOutput>,
-    helm: &Result<CommandOutput>,
-) -> InstallOptions {
+fn parse(objects: Objects, versions: &Result<CommandOutput>) -> InstallOptions {
     let mut options = InstallOptions::default();
 
     // Being forbidden to list some kinds counts as a response, but failing to authenticate doesn't.
@@ -100,7 +101,10 @@ fn parse(
             OLDEST_KUBERNETES,
         ));
     }
+    options
+}
 
+fn with_helm(mut options: InstallOptions, helm: &Result<CommandOutput>) -> InstallOptions {
     match check_helm(helm) {
         Ok(version) => {
             // Any Helm since version 3 can list the releases.
@@ -197,7 +201,8 @@ mod tests {
 
     fn problems(kubernetes: &str, helm: &str) -> Vec<String> {
         let versions = json!({"serverVersion": {"gitVersion": kubernetes}}).to_string();
-        parse(Objects(Vec::new()), &Ok(reply(0, &versions, "")), &Ok(reply(0, helm, ""))).missing
+        let options = parse(Objects(Vec::new()), &Ok(reply(0, &versions, "")));
+        with_helm(options, &Ok(reply(0, helm, ""))).missing
     }
 
     #[test]
@@ -226,7 +231,8 @@ mod tests {
             ("storageclasses".to_owned(), Read::Unknown(Reason::Forbidden(String::new()))),
         ]);
 
-        let options = parse(objects, &Ok(reply(0, "{}", "")), &Ok(reply(0, "v3.19.0", "")));
+        let options =
+            with_helm(parse(objects, &Ok(reply(0, "{}", ""))), &Ok(reply(0, "v3.19.0", "")));
         assert_eq!(options.namespaces, ["mq"]);
         assert_eq!(options.classes, None);
         assert!(options.complete);

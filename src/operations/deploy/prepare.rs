@@ -377,8 +377,8 @@ fn plan_request(
     Ok(PlannedChange::Change(Box::new(DeployPlan { outline, phases })))
 }
 
-/// Warns about old tools and a missing default StorageClass. Neither is refused, because an old tool
-/// may do for this change, and a volume may be provisioned by hand.
+/// Warns about an old kubectl or Kubernetes, which may do for this change, and about a missing
+/// default StorageClass, since a volume may be provisioned by hand. The engine refuses an old Helm.
 fn check_cluster(context: &Context, request: &ChangeRequest<'_>) -> Vec<String> {
     let Release { profile, target, .. } = request.release;
     let needs_default_class = profile.storage.class.is_none()
@@ -389,7 +389,7 @@ fn check_cluster(context: &Context, request: &ChangeRequest<'_>) -> Vec<String> 
         return install_options::version_problems(&context.tools, target);
     }
 
-    let options = install_options::fetch(&context.tools, target);
+    let options = install_options::fetch_without_helm(&context.tools, target);
     let missing_class = options.missing_class(None);
     options.missing.into_iter().chain(missing_class).collect()
 }
