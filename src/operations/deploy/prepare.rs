@@ -10,6 +10,7 @@ use super::change_preview::ChangePreview;
 use super::next_revision::NextRevision;
 use super::phases::DeployPlan;
 use super::planner::{self, Additions};
+use super::prerequisites::PlannedChange;
 use super::release_change::{ReleaseChange, Transition};
 use super::request::{ChangeRequest, Mode, OptIns, continues_version_step};
 use super::revisions::Revisions;
@@ -28,7 +29,6 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::drift::edited_config_map;
 use crate::diagnosis::forecast::drift::{Difference, DriftInput, exposure};
 use crate::diagnosis::forecast::{dead_values, first_user, lint};
-use crate::engine::deploy::gate;
 use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -77,13 +77,6 @@ impl PreparedPlan {
     fn prerequisite(plan: Plan, credentials: ResolvedCredentials) -> Self {
         Self { plan, credentials, is_prerequisite: true, moving: None }
     }
-}
-
-/// The result of planning a change.
-pub(crate) enum PlannedChange {
-    /// This plan has to run before the change can be planned.
-    Prerequisite(Box<Plan>),
-    Change(Box<DeployPlan>),
 }
 
 /// Runs each prerequisite with its own confirmation, and then plans again. The actual change runs
@@ -189,41 +182,24 @@ pub(crate) fn prepare_for(
         credentials::fill_from_variables(context, profile, &mut credentials)?;
     }
 
-    let may_move = upgrades && operation.is_some_and(OperationKind::may_move_volumes);
-    let moving = if may_move { move_volumes::plan(context, release, &state)? } else { None };
-
-    // Plan the upgrade too, so that the volumes aren't moved for an upgrade that mqctl would then
-    // refuse.
-    if moving.is_some() {
-        move_volumes::assume_moved(profile, &mut state);
-    }
-    let mut change =
-        match plan_change(context, release, &state, users.as_ref(), &credentials, mode, opt_ins)? {
-            PlannedChange::Prerequisite(plan) => {
-                return Ok(PreparedPlan::prerequisite(*plan, credentials));
-            }
-            PlannedChange::Change(change) => change.to_plan(),
-        };
-    let Some(mut plan) = moving else {
-        return Ok(PreparedPlan {
-            plan: change,
-            credentials,
-            is_prerequisite: false,
-            moving: None,
-        });
+    let plan_for = |state: &Live| {
+        plan_change(context, release, state, users.as_ref(), &credentials, mode, opt_ins)
     };
-    change.require_permissions()?;
-    gate::check_all(context, &mut change, &credentials.secrets)?;
+    let volume_move = if upgrades && operation.is_some_and(OperationKind::may_move_volumes) {
+        prerequisites::volume_move(context, release, &mut state, &credentials.secrets, plan_for)?
+    } else {
+        None
+    };
 
-    let (storage, rest): (Vec<_>, Vec<_>) =
-        change.notes.profile_changes.into_iter().partition(|it| it.field.starts_with("storage."));
-    plan.notes.profile_changes = storage;
-    if !rest.is_empty() {
-        let fields = Text::join(rest.iter().map(|it| &it.field), ", ");
-        plan.notes.explanations.push(("Afterward", format!("A second plan will change {fields}")));
-    }
-    let moving = Some(release.clone());
-    Ok(PreparedPlan { moving, ..PreparedPlan::prerequisite(plan, credentials) })
+    let (plan, is_prerequisite) = match volume_move {
+        Some(plan) => (plan, true),
+        None => match plan_for(&state)? {
+            PlannedChange::Prerequisite(plan) => (*plan, true),
+            PlannedChange::Change(change) => (change.to_plan(), false),
+        },
+    };
+    let moving = (plan.operation == Some(OperationKind::MoveVolumes)).then(|| release.clone());
+    Ok(PreparedPlan { plan, credentials, is_prerequisite, moving })
 }
 
 /// Previews the change and plans it.

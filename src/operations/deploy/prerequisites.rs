@@ -1,24 +1,69 @@
-//! Adopts existing objects, which must happen before a change can be planned.
+//! What has to happen before a change can be planned: moving volumes, adopting existing objects and
+//! clearing a pending revision.
 
 use anyhow::Result;
 use serde_json::Value;
 
 use super::change_preview::{self, ChangePreview};
 use super::next_revision::NextRevision;
+use super::phases::DeployPlan;
 use super::request::ChangeRequest;
 use super::steps::adopt_objects;
 use crate::context::Context;
+use crate::engine::deploy::gate;
 use crate::engine::{Plan, Step, Verb, kept_secrets};
 use crate::error::Failure;
 use crate::helm;
 use crate::helm::manifest_diff::ManifestDiff;
 use crate::helm::manifest_diff::{ChangeKind, object_name};
+use crate::live::Live;
 use crate::live::data_location::ExistingData;
 use crate::live::ownership;
 use crate::live::refusals::deployed_from_git;
 use crate::live::rendered::RenderedRelease;
 use crate::live::state::{ClusterState, Existence};
+use crate::operations::backup::move_volumes;
 use crate::operations::{pending_release, rollback};
+use crate::profile::Release;
+use crate::system::secret::SecretStore;
+use crate::text::Text;
+
+/// The result of planning a change.
+pub(crate) enum PlannedChange {
+    /// This plan has to run before the change can be planned.
+    Prerequisite(Box<Plan>),
+    Change(Box<DeployPlan>),
+}
+
+/// Plans to move the volumes if the profile calls for others. The change itself is planned too, as
+/// if they had moved, so that they aren't moved for an upgrade that mqctl would then refuse. If that
+/// change has a prerequisite of its own, it comes first.
+pub(super) fn volume_move(
+    context: &Context,
+    release: &Release,
+    state: &mut Live,
+    secrets: &SecretStore,
+    plan_change: impl Fn(&Live) -> Result<PlannedChange>,
+) -> Result<Option<Plan>> {
+    let Some(mut plan) = move_volumes::plan(context, release, state)? else { return Ok(None) };
+
+    move_volumes::assume_moved(&release.profile, state);
+    let mut change = match plan_change(state)? {
+        PlannedChange::Prerequisite(other) => return Ok(Some(*other)),
+        PlannedChange::Change(change) => change.to_plan(),
+    };
+    change.require_permissions()?;
+    gate::check_all(context, &mut change, secrets)?;
+
+    let (storage, rest): (Vec<_>, Vec<_>) =
+        change.notes.profile_changes.into_iter().partition(|it| it.field.starts_with("storage."));
+    plan.notes.profile_changes = storage;
+    if !rest.is_empty() {
+        let fields = Text::join(rest.iter().map(|it| &it.field), ", ");
+        plan.notes.explanations.push(("Afterward", format!("A second plan will change {fields}")));
+    }
+    Ok(Some(plan))
+}
 
 /// Plans to adopt existing objects that Helm would refuse to import. A first install checks all of
 /// the chart's objects, and an upgrade checks only the new ones.
