@@ -9,9 +9,8 @@ use serde_json::Value;
 use super::diff::pairs;
 use super::document::text_field;
 use super::{DefinitionsDocument, KINDS};
+use crate::rabbitmq::users::GUEST;
 use crate::rabbitmq::{shovels, well_known_passwords};
-
-const GUEST: &str = "guest";
 
 /// What the import is for. A migration skips fewer entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -21,6 +21,9 @@ use crate::system::process::{StdinPart, StdinSource};
 use crate::system::secret::Secret;
 use crate::text::{Text, printable, text};
 
+/// The user that RabbitMQ creates if none is configured. Its password is the same.
+pub(crate) const GUEST: &str = "guest";
+
 /// Each new virtual host starts its message stores on every broker.
 const CHANGE_LIMIT: Duration = Duration::from_secs(300);
 

@@ -27,6 +27,7 @@ use crate::operations::migration::{
 };
 use crate::operations::profile_file::create::read_files;
 use crate::profile::{Profile, Release, listeners};
+use crate::rabbitmq::users::GUEST;
 use crate::rabbitmq::well_known_passwords;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::yaml;
@@ -192,7 +193,7 @@ fn side_by_side(
         without_profile::check_users(context, &old, live, profile)?.iter().map(Text::from).collect()
     } else {
         // `guest` is handled by `SourceRelease::import_purpose`.
-        Vec::from_iter(open_users::refuse(context, old.release, &old.state, &["guest"])?)
+        Vec::from_iter(open_users::refuse(context, old.release, &old.state, &[GUEST])?)
     };
     let local = new.credentials(context, &mut old)?;
     let mut installation = prepare::prepare_for(

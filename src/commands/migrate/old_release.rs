@@ -18,6 +18,7 @@ use crate::operations::migration::transfer::ClusterEndpoint;
 use crate::operations::migration::{fetch_inventory, ready_endpoint};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::inventory::ClusterInventory;
+use crate::rabbitmq::users::GUEST;
 use crate::system::secret::SecretKind;
 
 /// The permissions that a migration needs for the old release.
@@ -85,7 +86,7 @@ impl<'a> SourceRelease<'a> {
 
     pub(super) fn import_purpose(&self) -> ImportPurpose {
         let keeps_guest = match &self.live {
-            Some(live) => live.open_users.iter().any(|user| user == "guest"),
+            Some(live) => live.open_users.iter().any(|user| user == GUEST),
             // mqctl's charts don't create `guest`, so someone added or migrated it on purpose.
             None => self.release.profile.chart == ChartRef::Builtin,
         };

@@ -15,6 +15,7 @@ use crate::live::state::ClusterState;
 use crate::profile::discovered::Discovered;
 use crate::profile::{Image, Profile, Release, check_username, default_queue_type};
 use crate::rabbitmq::open_users;
+use crate::rabbitmq::users::GUEST;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::text::plurals::named;
 
@@ -116,7 +117,7 @@ pub(super) fn fetch_secrets(
     let mut users = answers.into_iter().filter_map(|(_, answer)| answer.ok()?.users).flatten();
     let is_restricted =
         users.any(|it| it.name == *user && !it.tags.iter().any(|tag| tag == "administrator"));
-    let can_reuse_login = !is_restricted && user != "guest" && check_username(user).is_ok();
+    let can_reuse_login = !is_restricted && user != GUEST && check_username(user).is_ok();
     let password = if can_reuse_login { checked.password } else { None };
 
     for (kind, index) in

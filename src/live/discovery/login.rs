@@ -13,6 +13,7 @@ use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
 use crate::profile::Profile;
 use crate::profile::discovered::ConfText;
+use crate::rabbitmq::users::GUEST;
 use crate::system::conf::{self, ConfSetting};
 use crate::system::dns_names::is_dns_name;
 use crate::system::secret::{self, Secret, SecretKind, SecretStore};
@@ -21,9 +22,6 @@ use crate::system::secret::{self, Secret, SecretKind, SecretStore};
 const USERNAME: [&str; 3] = ["RABBITMQ_DEFAULT_USER", "RABBITMQ_USERNAME", "default_user"];
 const PASSWORD: [&str; 3] = ["RABBITMQ_DEFAULT_PASS", "RABBITMQ_PASSWORD", "default_pass"];
 const COOKIE: [&str; 3] = ["RABBITMQ_ERLANG_COOKIE", "RABBITMQ_ERL_COOKIE", "ERLANG_COOKIE"];
-
-/// The default user and password when none is configured.
-pub(crate) const GUEST: &str = "guest";
 
 /// The credentials a broker gets on first boot. The password on its volume may have changed since.
 pub(crate) struct Login {

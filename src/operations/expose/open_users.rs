@@ -7,6 +7,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::open_users;
+use crate::rabbitmq::users::GUEST;
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl};
 
@@ -46,7 +47,7 @@ pub(crate) fn refuse(
     let ctl = mqctl!["ctl", profile.name, "--broker", pod, "--"];
     let hint = if *first == profile.credentials.username {
         mqctl!["credentials", "rotate", profile.name].into()
-    } else if first == "guest" {
+    } else if first == GUEST {
         ctl.args(["delete_user", first]).into()
     } else {
         ctl.args(["change_password", "--", first]).comment("prompts for the new password")

@@ -17,6 +17,7 @@ use crate::operations::credentials::store::write_secrets_file;
 use crate::profile::draft::ProfileDraft;
 use crate::profile::existing::{self, ExistingFile};
 use crate::profile::{NameClash, Profile, Release};
+use crate::rabbitmq::users::GUEST;
 use crate::system::{git, secrets_file};
 use crate::text::{Command, Text, mqctl, shell, text};
 use crate::ui::page::Page;
@@ -195,7 +196,7 @@ fn warnings(input: &InitInput<'_>) -> Vec<Text> {
 
 pub(crate) fn profile_warnings(profile: &Profile) -> impl Iterator<Item = Text> {
     let guest = "the administrator is `guest`, the first username an attacker will try";
-    let guest = (profile.credentials.username == "guest").then(|| guest.into());
+    let guest = (profile.credentials.username == GUEST).then(|| guest.into());
 
     let warnings = profile.warnings.iter();
     warnings.map(|warning| format!("`{}`: {}", warning.path, warning.text).into()).chain(guest)

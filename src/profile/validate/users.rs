@@ -8,7 +8,7 @@ use crate::profile::Credentials;
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::schema::{DNS_LABEL, DNS_NAME, USERNAME};
 use crate::rabbitmq::shovels;
-use crate::rabbitmq::users::{ApplicationUser, Binding, PasswordSource, VhostPermission};
+use crate::rabbitmq::users::{ApplicationUser, Binding, GUEST, PasswordSource, VhostPermission};
 use crate::system::dns_names::{is_dns_label, is_dns_name, is_name_char};
 use crate::system::yaml::Document;
 
@@ -160,7 +160,7 @@ fn read_name(user: &Section<'_>, administrator: &str, errors: &mut Diagnostics) 
     let name = user.text("name", Expected::Text, errors)?;
     let problem = match check_username(name) {
         Err(problem) => problem,
-        Ok(()) if name == "guest" => "attackers try this name first; choose another one",
+        Ok(()) if name == GUEST => "attackers try this name first; choose another one",
         Ok(()) if name == administrator => {
             "this is the administrator in `credentials`; choose another name"
         }

@@ -18,9 +18,9 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::value_flags::GivenValues;
 use crate::kube::objects;
-use crate::live::discovery::login::GUEST;
 use crate::profile::Profile;
 use crate::profile::draft::{InitAnswers, InitField};
+use crate::rabbitmq::users::GUEST;
 use crate::system::{conf, yaml};
 use crate::ui::output;
 

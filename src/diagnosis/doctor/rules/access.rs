@@ -8,6 +8,7 @@ use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::finding::ClientEffect;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
+use crate::rabbitmq::users::GUEST;
 use crate::text::printable::one_line;
 use crate::text::{Command, mqctl};
 
@@ -47,7 +48,7 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
 /// An import at boot overwrites the password, so a new one wouldn't last.
 fn password_from_definitions(snapshot: &Snapshot) -> Option<Finding> {
     let user = &snapshot.profile.credentials.username;
-    if user == "guest" {
+    if user == GUEST {
         return None;
     }
 
@@ -160,7 +161,7 @@ fn default_user_password(snapshot: &Snapshot) -> Option<Finding> {
         .fix(fix)
         .risk(LOCKS_OUT);
     // People are supposed to change the password for `guest`.
-    (user != "guest").then_some(finding)
+    (user != GUEST).then_some(finding)
 }
 
 pub(super) fn refuses_password(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {

@@ -17,6 +17,7 @@ use crate::diagnosis::symptoms::probe_failure::reason;
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::rabbitmq::log::stamp;
+use crate::rabbitmq::users::GUEST;
 use crate::text::plurals::count;
 
 /// How long a kill is reported after the broker comes back, in seconds.
@@ -171,6 +172,6 @@ pub(super) fn start_hook(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option
 
 /// The password rule reports this cause, and its fix lets clients log in too.
 fn has_old_password(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
-    let is_reported = snapshot.profile.credentials.username != "guest";
+    let is_reported = snapshot.profile.credentials.username != GUEST;
     is_reported && broker.refuses_probe_login() && access::refuses_password(snapshot, broker)
 }

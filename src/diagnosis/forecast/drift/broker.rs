@@ -6,12 +6,11 @@ use std::collections::BTreeSet;
 use super::{Difference, DriftInput, DriftKind, Remedy};
 use crate::chart::version::Version;
 use crate::definitions::DefinitionsDiff;
-use crate::rabbitmq::users::owner_tag;
+use crate::rabbitmq::users::{GUEST, owner_tag};
 use crate::rabbitmq::{BrokerStatus, BrokerUser};
 use crate::text::mqctl;
 
 const ADMINISTRATOR: &str = "administrator";
-const GUEST: &str = "guest";
 const NO_SUCH_USER: &str = "no such user";
 
 /// A pod name and its broker's response.

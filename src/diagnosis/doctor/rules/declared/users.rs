@@ -5,8 +5,7 @@ use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::health;
 use crate::rabbitmq::setup::Accounts;
-
-const GUEST: &str = "guest";
+use crate::rabbitmq::users::GUEST;
 
 /// Symptom: logins fail even with the password from the Secret.
 /// Cause: the user was never created, was deleted, or has no permissions.
