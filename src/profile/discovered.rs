@@ -11,6 +11,7 @@ use crate::chart::version::Version;
 use crate::chart::{ChartFamily, ChartRef, EmbeddedChart, RenderedNames, split_title};
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::target::Target;
+use crate::rabbitmq::users::GUEST;
 use crate::system::conf;
 use crate::system::dns_names::{ReleaseName, is_dns_name, is_label_key, is_label_value};
 use crate::text::{Command, mqctl, printable};
@@ -36,7 +37,8 @@ pub struct Discovered {
     pub tag: String,
     /// The broker count when the release isn't stopped or being recovered.
     pub replicas: u32,
-    pub username: String,
+    /// The first user, if the pods reveal it.
+    pub username: Option<String>,
     pub names: RenderedNames,
     /// The newest pod of a Deployment. `None` for a StatefulSet.
     pub pod_of_deployment: Option<String>,
@@ -122,7 +124,7 @@ impl Discovered {
         if self.has_operator {
             profile.embedded = EmbeddedChart::Operator;
         }
-        profile.credentials.username.clone_from(&self.username);
+        profile.credentials.username = self.username.clone().unwrap_or_else(|| GUEST.to_owned());
         profile.discovered = Some(Box::new(self));
         Ok(profile)
     }

@@ -25,7 +25,8 @@ const COOKIE: [&str; 3] = ["RABBITMQ_ERLANG_COOKIE", "RABBITMQ_ERL_COOKIE", "ERL
 
 /// The credentials a broker gets on first boot. The password on its volume may have changed since.
 pub(crate) struct Login {
-    pub(crate) username: String,
+    /// `None` if the pods may get it from somewhere that mqctl can't see.
+    pub(crate) username: Option<String>,
     /// Omits anything the user isn't allowed to read.
     pub(crate) secrets: SecretStore,
 }
@@ -62,7 +63,7 @@ pub(crate) fn read(pod: &PodSpec, container: &str, objects: &[Value]) -> Login {
     }
 
     let username = USERNAME.iter().find_map(|name| settings.remove(*name));
-    let username = username.or_else(|| keys.remove("username"));
+    let mut username = username.or_else(|| keys.remove("username"));
     let mut secrets = SecretStore::default();
     for (kind, names) in [(SecretKind::Password, PASSWORD), (SecretKind::ErlangCookie, COOKIE)] {
         let mut usual_keys = secret::KEYS.iter().filter(|(_, other)| *other == kind);
@@ -81,8 +82,9 @@ pub(crate) fn read(pod: &PodSpec, container: &str, objects: &[Value]) -> Login {
         && let Some(password) = Secret::new(GUEST)
     {
         secrets.insert(SecretKind::Password, password);
+        username = Secret::new(GUEST);
     }
-    Login { username: username.as_ref().map_or(GUEST, Secret::reveal).to_owned(), secrets }
+    Login { username: username.map(|name| name.reveal().to_owned()), secrets }
 }
 
 /// Resolves a container's environment. `NAME_FILE` sets `NAME` to the contents of that file.

@@ -139,16 +139,19 @@ fn refuses_a_chart_or_user_that_the_brokers_do_not_have() {
     let run = other_chart.run(&WITH_VALUES).assert_exit(78);
     assert!(run.stderr.contains("was rendered from chart `rabbitmq-0.21.18`"), "{run}");
 
-    let other_user = rendered_chart();
-    edit_object(&other_user, "statefulset.prodmq", |set| {
-        let variables = &mut set["spec"]["template"]["spec"]["containers"][0]["env"];
-        variables
-            .as_array_mut()
-            .unwrap()
-            .push(json!({"name": "RABBITMQ_USERNAME", "value": "shop"}));
-    });
-    let run = other_user.run(&WITH_VALUES).assert_exit(78);
-    assert!(run.stderr.contains("runs with user `shop`, but the values say `user`"), "{run}");
+    for user in ["shop", "guest"] {
+        let other_user = rendered_chart();
+        edit_object(&other_user, "statefulset.prodmq", |set| {
+            let variables = &mut set["spec"]["template"]["spec"]["containers"][0]["env"];
+            variables
+                .as_array_mut()
+                .unwrap()
+                .push(json!({"name": "RABBITMQ_USERNAME", "value": user}));
+        });
+        let run = other_user.run(&WITH_VALUES).assert_exit(78);
+        let expected = format!("runs with user `{user}`, but the values say `user`");
+        assert!(run.stderr.contains(&expected), "{run}");
+    }
 }
 
 #[test]

@@ -20,7 +20,6 @@ use crate::helm::value_flags::GivenValues;
 use crate::kube::objects;
 use crate::profile::Profile;
 use crate::profile::draft::{InitAnswers, InitField};
-use crate::rabbitmq::users::GUEST;
 use crate::system::{conf, yaml};
 use crate::ui::output;
 
@@ -63,7 +62,8 @@ pub(crate) fn run(
     let cluster = live.rabbitmq_cluster.as_ref().filter(|_| discovered.has_operator);
     let operator = cluster.map(|_| EmbeddedChart::Operator.reference());
     if cluster.is_some() {
-        answers = answers.with_default(InitField::Username, &discovered.username);
+        let username = &live.release().profile.credentials.username;
+        answers = answers.with_default(InitField::Username, username);
     }
     let (typed, version) = (args.chart.as_deref().or(operator), args.chart_version.as_deref());
     let (chart, answers) = NewChart::choose(typed, version, answers, path, context)?;
@@ -83,7 +83,7 @@ pub(crate) fn run(
     installation.live = live.manifest().map(|set| objects::read(&set)).transpose()?;
 
     let target = live.target().clone();
-    let running_user = Some(discovered.username.clone()).filter(|user| user != GUEST);
+    let running_user = discovered.username.clone();
     let snapshot =
         ReleaseSnapshot { installation, target, is_deployed: false, failed: None, running_user };
     import(args, context, &snapshot, answers, path, &chart.location)
