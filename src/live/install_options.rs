@@ -123,9 +123,7 @@ fn read_objects(lists: Objects, options: &mut InstallOptions) {
     for object in &items {
         let name = objects::name(object).to_owned();
         if objects::kind(object) == "StorageClass" {
-            let default =
-                objects::annotation(object, "storageclass.kubernetes.io/is-default-class");
-            classes.push(StorageClass { name, default: default == Some("true") });
+            classes.push(StorageClass { name, default: objects::is_default_class(object) });
         } else if objects::kind(object) == "Namespace" {
             options.namespaces.push(name);
         }

@@ -239,6 +239,10 @@ pub(crate) fn available_volume_class(object: &Value) -> Option<&str> {
     object["spec"]["storageClassName"].as_str()
 }
 
+pub(crate) fn is_default_class(storage_class: &Value) -> bool {
+    annotation(storage_class, "storageclass.kubernetes.io/is-default-class") == Some("true")
+}
+
 /// Whether Helm puts this rendered object in the release's namespace, which is the default.
 pub(crate) fn is_in_namespace(object: &Value, namespace: &str) -> bool {
     object["metadata"]["namespace"].as_str().is_none_or(|own| own.is_empty() || own == namespace)

@@ -154,9 +154,10 @@ fn volumes_of_class(tools: &Tools, query: &StateQuery<'_>) -> Existence {
     if available >= profile.replicas as usize { Existence::Present(()) } else { Existence::Missing }
 }
 
-/// Fetches the StorageClass names for an error message. Returns `None` if they can't be listed.
-fn storage_classes(tools: &Tools, target: &Target) -> Option<Vec<String>> {
-    let classes = tools.read(&kubectl::list_all(target, "storageclasses")).require().ok()?;
+/// Fetches the StorageClass names, with the default first. Returns `None` if they can't be listed.
+pub(crate) fn storage_classes(tools: &Tools, target: &Target) -> Option<Vec<String>> {
+    let mut classes = tools.read(&kubectl::list_all(target, "storageclasses")).require().ok()?;
+    classes.sort_by_key(|class| !objects::is_default_class(class));
     Some(classes.iter().map(|class| objects::name(class).to_owned()).collect())
 }
 

@@ -109,7 +109,7 @@ pub struct ClusterState {
     pub namespace_deletion: Option<String>,
     /// `Unknown` unless the query specifies a StorageClass.
     pub storage_class: Existence,
-    /// The StorageClasses that exist, if the requested one is missing.
+    /// The StorageClasses, with the default first. Only read if a claim's class may be missing.
     pub storage_classes: Option<Vec<String>>,
     /// Only read if the profile has a backup schedule.
     pub backup_job: Option<backup::BackupJob>,

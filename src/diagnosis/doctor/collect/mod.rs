@@ -31,7 +31,7 @@ use crate::live::logs::LogReader;
 use crate::live::nodes;
 use crate::live::observe::events::EventScope;
 use crate::live::observe::readable::{Observation, Replies};
-use crate::live::observe::{StateQuery, fetch_volume_nodes};
+use crate::live::observe::{StateQuery, fetch_volume_nodes, storage_classes};
 use crate::live::preview::render::render_chart;
 use crate::live::redactor::Redactor;
 use crate::live::references::{self, MissingReference, Planned};
@@ -123,8 +123,8 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     }
     let is_unmanaged = release.profile.unmanaged().is_some();
     if is_unmanaged && snapshot.cluster.claims.iter().any(|claim| claim.status.phase == "Pending") {
-        let fetch = || fetch_storage_classes(context, target);
-        snapshot.storage_classes = context.tools.local.unrecorded(fetch);
+        let fetch = || storage_classes(&context.tools, target);
+        snapshot.cluster.storage_classes = context.tools.local.unrecorded(fetch);
     }
     if !release.profile.users.is_empty() {
         let fetch = || user_logins::find_refused(&context.tools, release, &snapshot.cluster);
@@ -204,15 +204,6 @@ fn fetch_boot_definitions(
         }
     }
     (Vec::new(), Vec::new())
-}
-
-/// Returns an empty list if the user isn't allowed to read them.
-fn fetch_storage_classes(context: &Context, target: &Target) -> Vec<String> {
-    let mut classes = context.tools.read(&kubectl::list_all(target, "storageclasses")).visible();
-    classes.sort_by_key(|class| {
-        objects::annotation(class, "storageclass.kubernetes.io/is-default-class") != Some("true")
-    });
-    classes.iter().map(|class| objects::name(class).to_owned()).collect()
 }
 
 /// Runs the same check as an upgrade, so that we never recommend an upgrade that would be refused.

@@ -96,7 +96,7 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
 /// default.
 fn use_existing_class(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fix> {
     let claim = broker.claim.as_ref()?;
-    let classes = &snapshot.storage_classes;
+    let classes = snapshot.cluster.storage_classes.as_ref()?;
     if !claim.spec.volume_name.is_empty() || classes.contains(&claim.spec.storage_class_name) {
         return None;
     }

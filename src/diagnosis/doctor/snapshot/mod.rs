@@ -99,8 +99,6 @@ pub struct Snapshot {
     pub evictions: Vec<Eviction>,
     /// Missing objects that would block an upgrade. Only read if a pod is waiting for an object.
     pub missing_references: Vec<MissingReference>,
-    /// The StorageClasses, with the default first. Only read if a claim is pending.
-    pub storage_classes: Vec<String>,
     /// The entries in `users` whose password the brokers reject, mapped to the Secret that holds
     /// it.
     pub refused_users: BTreeMap<String, String>,
@@ -216,7 +214,6 @@ impl Snapshot {
             records: HelmRecords::default(),
             evictions: Vec::new(),
             missing_references: Vec::new(),
-            storage_classes: Vec::new(),
             refused_users: BTreeMap::new(),
             client_path: ClientPath::default(),
             boot_definitions: Vec::new(),
