@@ -74,8 +74,12 @@ pub(super) fn refused(
         .filter_map(|(pod, answer)| Broker::from_status(pod, answer.as_ref().ok()?))
         .collect();
 
-    if desired_series.is_some_and(|desired| brokers.iter().any(|broker| broker.series > desired)) {
-        return Some(unsupported(request, &brokers, &UpgradeError::Downgrade));
+    // None of the exceptions below applies to a downgrade.
+    let running: Vec<_> = brokers.iter().map(Broker::version_and_flags).collect();
+    if let Some(desired) = desired_series
+        && let Err(error @ UpgradeError::Downgrade) = versions::check_upgrade(&running, desired)
+    {
+        return Some(unsupported(request, &brokers, &error));
     }
 
     if let Some(failure) = downgrade_of_silent_broker(request) {
