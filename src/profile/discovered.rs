@@ -198,11 +198,20 @@ impl Discovered {
     }
 }
 
+/// The default name for the release that a migration installs next to this one.
+pub(crate) fn next_release_name(release: &str) -> String {
+    format!("{release}-next")
+}
+
+/// The command that moves the messages to a second release. `name` is how commands refer to the
+/// first one.
+pub(crate) fn side_by_side(name: &str, release: &str) -> Command {
+    mqctl!["migrate", name, "--chart", "builtin", "--as", next_release_name(release)]
+}
+
 impl Profile {
-    /// The command that moves the messages to a second release.
     pub(crate) fn side_by_side(&self) -> Command {
-        let new = format!("{}-next", self.release);
-        mqctl!["migrate", self.name, "--chart", "builtin", "--as", new]
+        side_by_side(&self.name, self.release.as_str())
     }
 
     /// The discovered release, unless mqctl installed it or took it over.

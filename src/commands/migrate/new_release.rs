@@ -14,6 +14,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::live::state::volume_settings::INITIAL_QUEUE_TYPE;
 use crate::operations::migration::new_profile::{chart_lookup, load_existing, profile_path};
+use crate::profile::discovered::next_release_name;
 use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
 use crate::profile::helm::chart_change;
 use crate::profile::listeners::Listeners;
@@ -154,7 +155,7 @@ fn new_name(args: &MigrateArgs, old: &SourceRelease<'_>) -> Result<String> {
     }
 
     let stem = if old.live.is_some() { old.release.profile.release.as_str() } else { old_name };
-    let name = args.new.as_ref().or(current).cloned().unwrap_or_else(|| format!("{stem}-next"));
+    let name = args.new.as_ref().or(current).cloned().unwrap_or_else(|| next_release_name(stem));
     let problem = match name.parse::<ReleaseName>() {
         Err(expected) => expected.to_string(),
         Ok(release) if release == old.release.profile.release || name == *old_name => {

@@ -16,6 +16,7 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::selector::Selector;
 use crate::kube::objects::{self, Service};
 use crate::live::state::pod::{PEER_CHECK, image_parts};
+use crate::profile::discovered::side_by_side;
 use crate::rabbitmq::protocols::CLUSTERING_PORTS;
 use crate::rabbitmq::versions;
 use crate::system::conf;
@@ -120,8 +121,7 @@ fn changing_node_name(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let message = "RABBITMQ_NODENAME contains the pod's IP address, so a new pod will start without \
          the broker's messages, queues and users";
     let release = &workload.target.release;
-    let new = format!("{release}-next");
-    let fix = Fix::operation(mqctl!["migrate", release, "--chart", "builtin", "--as", new])
+    let fix = Fix::operation(side_by_side(release, release))
         .note("moves the messages to brokers with stable names");
     Some(warning(ErrorCode::NodeName, workload.stateful_set(), message, fix))
 }
