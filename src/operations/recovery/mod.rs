@@ -119,6 +119,18 @@ pub fn recover(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     Ok(recovery.into_plan(steps))
 }
 
+/// Whether the chart lacks the start gate that it would take to start the brokers in this strategy's
+/// order. Unlike the planner's other refusals, the user can do nothing about that.
+fn is_order_impossible(input: &RecoveryInput<'_>) -> bool {
+    let Ok(recovery) = Recovery::new(input) else { return false };
+    if input.details.repair.is_some() || recovery.starts_all_at_once() {
+        return false;
+    }
+
+    let cannot_hold_back = !recovery.is_first_serving() && recovery.hold_back().is_err();
+    cannot_hold_back || recovery.start_others().is_err()
+}
+
 impl<'a> Recovery<'a> {
     fn new(input: &'a RecoveryInput<'a>) -> Result<Self, Failure> {
         let Release { profile, target, names } = input.release;
@@ -161,7 +173,7 @@ impl<'a> Recovery<'a> {
         // Start the brokers.
         if let Some(repair) = &self.details.repair {
             steps.extend(self.repair_metadata(repair));
-        } else if self.details.first.is_empty() || self.cannot_hold_blank_back() {
+        } else if self.starts_all_at_once() {
             steps.extend(self.repair_volumes()?);
             steps.extend(self.start_together());
             steps.extend(self.details.lost.iter().map(|pod| self.join(pod)));
@@ -192,12 +204,20 @@ impl<'a> Recovery<'a> {
         Ok(steps)
     }
 
+    fn starts_all_at_once(&self) -> bool {
+        self.details.first.is_empty() || self.cannot_hold_blank_back()
+    }
+
+    fn is_first_serving(&self) -> bool {
+        self.details.first.iter().any(|pod| self.serves_clients(pod))
+    }
+
     /// The remaining steps to get the first brokers serving clients while the others are held back.
     fn first_half(&self) -> Result<Vec<Step>, Failure> {
         let mut steps = Vec::new();
         steps.extend(publish(self.input.release, self.state));
 
-        if self.details.first.iter().any(|pod| self.serves_clients(pod)) {
+        if self.is_first_serving() {
             if !self.still_lost().is_empty() {
                 steps.push(self.save_progress());
                 steps.push(self.hold_back_lost_pods());

@@ -404,6 +404,11 @@ impl Outage {
         )
     }
 
+    /// Whether no remedy would let the planner carry out this strategy.
+    pub(super) fn is_dead_end(&self, selected: &SelectedStrategy) -> bool {
+        self.with_input(selected, "recover", None, Duration::ZERO, recovery::is_order_impossible)
+    }
+
     fn with_input<T>(
         &self,
         selected: &SelectedStrategy,

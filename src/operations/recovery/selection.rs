@@ -111,18 +111,11 @@ pub(crate) fn resumable(outage: &Outage, request: Request<'_>) -> Option<Selecte
         Strategy::GiveUp => false,
         Strategy::Replace => !has_absent || first.iter().all(|pod| running.contains(pod)),
         // A survivor that has stopped since may be impossible to start ahead of the blank brokers.
-        Strategy::Forget if is_dead_end(outage, &note) => false,
+        Strategy::Forget if outage.is_dead_end(&note.clone().into()) => false,
         _ => outage.state.journal.given_up.is_empty() && (is_serving || !has_absent),
     };
     let is_wanted = lost.is_empty() || request.is_met_by(&note.details);
     (can_succeed && is_wanted).then(|| note.into())
-}
-
-/// Whether the planner refuses to finish this recovery, and has no remedy to offer.
-fn is_dead_end(outage: &Outage, note: &RecoveryInProgress) -> bool {
-    let timeout = outage.release.profile.timeouts.boot;
-    let plan = outage.plan(&note.clone().into(), "recover", None, timeout);
-    plan.is_err_and(|failure| failure.hints.is_empty())
 }
 
 /// If the strategy is refused, the error says why, and what can be done instead.
