@@ -188,8 +188,7 @@ impl ExecutionReport {
 
         // During an alarm, or if an application is missing, the instructions still apply.
         let is_all_clear = self.outcome() == ExitCode::Success && self.alarms.is_empty();
-        let all_clear = [ready_line(&plan.target), recovered_line(plan.profile_name())];
-        plan.next_steps.iter().filter(|line| is_all_clear || !all_clear.contains(line)).collect()
+        plan.next_steps.iter().filter(|line| is_all_clear || !line.is_all_clear()).collect()
     }
 
     pub(crate) fn document<'a>(&'a self, plan: &'a Plan) -> ReportDocument<'a> {
@@ -221,12 +220,12 @@ impl ExecutionReport {
 
 /// The first line after a plan that leaves all brokers running.
 pub(crate) fn ready_line(target: &Target) -> Text {
-    text![&target.release, " is ready."]
+    Text::all_clear(text![&target.release, " is ready."])
 }
 
 /// Takes the place of [`ready_line`] after a recovery.
 pub(crate) fn recovered_line(profile: &str) -> Text {
-    text![profile, " is back up."]
+    Text::all_clear(text![profile, " is back up."])
 }
 
 fn is<T: TaskOutput>(output: &dyn Any) -> bool {

@@ -14,7 +14,7 @@ use super::deploy::gate;
 use super::execution::Execution;
 use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
-use super::report::{ExecutionReport, TaskOutput, ready_line};
+use super::report::{ExecutionReport, TaskOutput};
 use super::roll_call::RollCall;
 use super::{
     Impact, Plan, PlanRun, StepId, chart_review, dead_letters, fallback, gitops, guard, health,
@@ -28,7 +28,7 @@ use crate::kube::op::Effect;
 use crate::live::install_options;
 use crate::system::parallel;
 use crate::system::secret::SecretStore;
-use crate::text::{command_name, mqctl};
+use crate::text::{Text, command_name, mqctl};
 use crate::ui::output;
 use crate::ui::progress::Progress;
 use crate::ui::prompt::Interactivity;
@@ -304,8 +304,10 @@ impl Context {
             }
 
             // The health check may be minutes old by now, and the load has only just come back.
-            let says_ready =
-                report.failed.is_none() && plan.next_steps.contains(&ready_line(&plan.target));
+            // A recovery only says that the brokers are back up.
+            let says_ready = report.failed.is_none()
+                && plan.next_steps.iter().any(Text::is_all_clear)
+                && self.operation != Some(OperationKind::Recover);
             if says_ready && (plan.stops_running_broker() || report.had_alarm) {
                 report.alarms = health::fetch_alarms(self, plan);
             }

@@ -34,6 +34,8 @@ pub(crate) enum Span {
     Command(Command),
     /// A number that fluctuates with traffic, such as `12 messages`.
     Volatile(Text),
+    /// A statement that all is well, such as `mq is ready.`
+    AllClear(Text),
 }
 
 /// The meaning of a span. Terminals show it as a color, which only reinforces what the words
@@ -71,6 +73,15 @@ impl Text {
     pub(crate) fn without_volatile(mut self) -> Self {
         self.0.retain(|span| !matches!(span, Span::Volatile(_)));
         self
+    }
+
+    /// Marks a line that mustn't be printed if something turns out to be wrong.
+    pub(crate) fn all_clear(line: Self) -> Self {
+        Self(vec![Span::AllClear(line)])
+    }
+
+    pub(crate) fn is_all_clear(&self) -> bool {
+        matches!(self.0[..], [Span::AllClear(_)])
     }
 
     pub fn push(&mut self, more: impl Into<Self>) {
@@ -117,10 +128,7 @@ impl Text {
     }
 
     pub fn has_mqctl_command(&self) -> bool {
-        self.0.iter().any(|span| match span {
-            Span::Command(command) => command.is_mqctl(),
-            Span::Words(_) | Span::Styled(..) | Span::Setting(_) | Span::Volatile(_) => false,
-        })
+        self.0.iter().any(|span| matches!(span, Span::Command(command) if command.is_mqctl()))
     }
 
     /// Splits the text so that each command has a line to itself. Anything else on that line would
@@ -227,7 +235,7 @@ impl fmt::Display for Text {
                     formatter.write_str(words)?;
                 }
                 Span::Command(command) => write!(formatter, "{command}")?,
-                Span::Volatile(text) => write!(formatter, "{text}")?,
+                Span::Volatile(text) | Span::AllClear(text) => write!(formatter, "{text}")?,
             }
         }
         Ok(())

@@ -76,7 +76,7 @@ impl Layout {
                 }
                 Span::Setting(yaml) => glue(&one_line(yaml)),
                 Span::Command(command) => glue_command(&one_line(&command.to_string())),
-                Span::Volatile(text) => self.paint(text),
+                Span::Volatile(text) | Span::AllClear(text) => self.paint(text),
             };
         }
         painted
