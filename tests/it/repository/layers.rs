@@ -130,6 +130,19 @@ fn layers_import_only_from_lower_layers() {
 }
 
 #[test]
+fn each_question_is_answered_where_the_table_says() {
+    let page = read("CONTRIBUTING.md");
+    let rows: Vec<&str> = page.lines().filter(|line| line.contains("? | `")).collect();
+    assert!(rows.len() > 10, "{rows:?}");
+
+    for row in rows {
+        let cells: Vec<&str> = row.split('`').collect();
+        let function = cells[1].rsplit("::").next().unwrap();
+        assert!(read(&format!("src/{}", cells[3])).contains(&format!("fn {function}(")), "{row}");
+    }
+}
+
+#[test]
 fn modules_import_only_from_those_listed_after_them() {
     for directory in ["operations", "diagnosis", "diagnosis/doctor", "diagnosis/doctor/fixes"] {
         let source = read(&format!("src/{directory}/mod.rs"));
