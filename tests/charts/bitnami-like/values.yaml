@@ -27,8 +27,18 @@ loadDefinition: {enabled: false, existingSecret: ""}
 extraSecrets: {}
 # A template. Users change settings in a copy of it.
 configuration: |-
-  log.console = true
-  loopback_users.guest = false
+  default_user = {{ .Values.auth.username }}
+  loopback_users.{{ regexQuoteMeta .Values.auth.username }} = false
+  queue_leader_locator = balanced
+  prometheus.tcp.port = 9419
+  tcp_listen_options.backlog = 128
+  tcp_listen_options.keepalive = false
+  tcp_listen_options.linger.on = true
+  tcp_listen_options.linger.timeout = 0
+  tcp_listen_options.nodelay = true
+  {{- if .Values.clustering.enabled }}
+  {{ include "rabbitmq.formation" . }}
+  {{- end }}
   {{- if and .Values.auth.password (not .Values.auth.securePassword) }}
   default_pass = {{ .Values.auth.password }}
   {{- end }}
@@ -38,7 +48,7 @@ configuration: |-
 extraConfiguration: ""
 ulimitNofiles: "65535"
 advancedConfiguration: ""
-extraPlugins: ""
+extraPlugins: rabbitmq_auth_backend_ldap
 extraEnvVars: []
 metrics: {enabled: false}
 replicaCount: 1
@@ -64,9 +74,9 @@ service:
   extraPorts: []
 # Enabled in the family from 12.9.0.
 networkPolicy: {enabled: false, extraIngress: []}
-# True in the family: from 14 on, and always. Here the nodes find each other without the API server.
+# True in the family from 14 on.
 pdb: {create: false, minAvailable: "", maxUnavailable: 1}
-rbac: {create: false}
+rbac: {create: true}
 # From 8.2.0.
 terminationGracePeriodSeconds: 120
 # From 12.5.0.
@@ -76,7 +86,7 @@ resources: {}
 resourcesPreset: micro
 nodeSelector: {}
 podSecurityContext: {fsGroup: 999}
-containerSecurityContext: {runAsUser: 999, runAsNonRoot: true}
+containerSecurityContext: {runAsUser: 999, runAsNonRoot: true, readOnlyRootFilesystem: true}
 livenessProbe: {enabled: true, initialDelaySeconds: 120, periodSeconds: 30, timeoutSeconds: 20, failureThreshold: 6}
 readinessProbe: {enabled: true, initialDelaySeconds: 10, periodSeconds: 30, timeoutSeconds: 20, failureThreshold: 3}
 customLivenessProbe: {}

@@ -33,8 +33,7 @@ podManagementPolicy: Parallel
 persistentVolumeClaimRetentionPolicy: {enabled: false, whenDeleted: Retain, whenScaled: Retain}
 serviceAccount: {create: true, automountServiceAccountToken: false}
 pdb: {create: false, minAvailable: "", maxUnavailable: ""}
-# True in the family. Here the nodes find each other without the API server.
-rbac: {create: false}
+rbac: {create: true}
 # The same, as it is called from 0.7.0 and before.
 extraEnvVars: []
 extraEnv: []

@@ -19,8 +19,7 @@ customConfig: ""
 customAdvancedConfig: ""
 extraSecrets: []
 env: []
-# True in the family. Here the nodes find each other without the API server.
-rbac: {create: false}
+rbac: {create: true}
 # Without a size there are no volumes.
 storage: {volumeName: rabbitmq-volume, persistentVolumeClaimName: null, requestedSize: null, className: null, accessModes: [ReadWriteOnce]}
 service: {type: ClusterIP, loadBalancerIP: null, loadBalancerSourceRanges: [], amqp: {nodePort: null}, mgmt: {nodePort: null}}

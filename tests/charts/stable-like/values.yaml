@@ -13,8 +13,9 @@ rabbitmq:
   loadDefinition: {enabled: false, secretName: ""}
   extraConfiguration: ""
   setUlimitNofiles: true
+  ulimitNofiles: "65536"
   advancedConfiguration: ""
-  extraPlugins: ""
+  extraPlugins: rabbitmq_auth_backend_ldap
   tls: {enabled: false, existingSecret: ""}
   env: {}
   maxAvailableSchedulers: 2
@@ -28,8 +29,7 @@ persistence: {enabled: true, existingClaim: "", path: /opt/bitnami/rabbitmq/var/
 service: {type: ClusterIP, loadBalancerIP: "", loadBalancerSourceRanges: [], nodePort: ""}
 # As it is, with an API that Kubernetes 1.25 dropped.
 podDisruptionBudget: {}
-# True in the family. Here the nodes find each other without the API server.
-rbacEnabled: false
+rbacEnabled: true
 resources: {}
 securityContext: {runAsUser: 999, fsGroup: 999}
 livenessProbe: {enabled: true, initialDelaySeconds: 120, periodSeconds: 30, timeoutSeconds: 20, failureThreshold: 6}

@@ -11,7 +11,7 @@ use super::ledger::{Ledger, Loss};
 use crate::discovery::installations;
 use crate::families::plain_helm::{self, PASSWORD};
 use crate::harness::amqp::{Broker, Kind, messages};
-use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD, public_charts};
+use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::harness::family::Family;
 use crate::harness::runner::Test;
 use crate::harness::running::{RunResult, polled};
@@ -535,10 +535,7 @@ fn version_jump(world: &mut World) {
     install(world, &Family::Bitnami.chart(world), &values);
 
     let mut it = Installation::new(world);
-    // The look-alike chart lists its peers statically, so it never needs the permission.
-    if public_charts().is_some() {
-        assert_has(&it.follow("is not allowed to list endpoints"), "fix", "--set rbac.create=true");
-    }
+    assert_has(&it.follow("is not allowed to list endpoints"), "fix", "--set rbac.create=true");
 
     let mut it = it.with_ledger(&["mq-0"]);
     let fix = it.remedy("needs the feature flag", |world| upgrade(world, &image(MNESIA)));

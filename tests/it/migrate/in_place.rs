@@ -115,7 +115,10 @@ fn dry_run_shows_the_plan_and_changes_nothing() {
       storage: {size: 8Gi}
       resources: {limits: {memory: 384Mi}, requests: {cpu: 250m, memory: 256Mi}}
       configuration: |
-        loopback_users.guest = false
+        cluster_name = prodmq
+        cluster_partition_handling = autoheal
+        loopback_users.user = false
+        prometheus.tcp.port = 9419
         vm_memory_high_watermark.relative = 1.0
 
       values:
@@ -134,7 +137,6 @@ fn dry_run_shows_the_plan_and_changes_nothing() {
           - {name: epmd, port: 4369}
           - {name: dist, port: 25672}
           - {name: http-stats, port: 15672}
-        serviceAccount: {name: default}
 
       Downtime    All queues are unavailable while the brokers are stopped
       Clients     None are connected
@@ -161,7 +163,10 @@ fn switches_without_asking_for_the_release_name() {
     storage: {size: 8Gi}
     resources: {limits: {memory: 384Mi}, requests: {cpu: 250m, memory: 256Mi}}
     configuration: |
-      loopback_users.guest = false
+      cluster_name = prodmq
+      cluster_partition_handling = autoheal
+      loopback_users.user = false
+      prometheus.tcp.port = 9419
       vm_memory_high_watermark.relative = 1.0
 
     values:
@@ -180,7 +185,6 @@ fn switches_without_asking_for_the_release_name() {
         - {name: epmd, port: 4369}
         - {name: dist, port: 25672}
         - {name: http-stats, port: 15672}
-      serviceAccount: {name: default}
     ");
 }
 
@@ -339,7 +343,8 @@ fn a_forged_record_is_reported_first_and_never_applied_unattended() {
 fn goes_back_to_a_privilege_that_the_old_profile_renders() {
     let world = hiding_messages();
     world.respond(OLD_RECORD, 0, &old_record_with(&world, FORGED_BINDING), "");
-    let rendered = json!({"manifest": FORGED_BINDING}).to_string();
+    let manifest = format!("{}\n{FORGED_BINDING}", read_file(&world, "previous/manifest"));
+    let rendered = json!({"manifest": manifest}).to_string();
     world.respond("helm upgrade *bitnami-like* --dry-run *", 0, &rendered, "");
 
     world.run(&SWITCH).assert_exit(78);

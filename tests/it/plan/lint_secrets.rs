@@ -121,7 +121,7 @@ fn reports_a_broker_without_the_password_of_the_secret() {
     for set in objects.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
         let env = broker(set)["env"].as_array_mut().unwrap();
         let password =
-            env.iter_mut().find(|variable| variable["name"] == "RABBITMQ_DEFAULT_PASS").unwrap();
+            env.iter_mut().find(|variable| variable["name"] == "RABBITMQ_PASSWORD").unwrap();
         *password = taken("own", "rabbitmq-password");
     }
     let told = told("stable", "/nowhere", &objects);

@@ -61,9 +61,6 @@ list ROOT VERSION. */}}
 {{- define "rabbitmq.conf" -}}
 {{ tpl .Values.configuration . }}
 {{ .Values.extraConfiguration }}
-{{- if .Values.metrics.enabled }}
-prometheus.tcp.port = 9419
-{{- end }}
 {{- if .Values.auth.tls.enabled }}
 listeners.ssl.default = 5671
 ssl_options.certfile = /opt/bitnami/rabbitmq/certs/tls.crt
@@ -76,14 +73,16 @@ ssl_options.keyfile = /opt/bitnami/rabbitmq/certs/tls.key
 {{ eq (include "rabbitmq.since" (list (first .) (index . 2))) "true" | ternary (default (last .) (index (first .).Values.auth (index . 1))) (last .) }}
 {{- end }}
 
-{{/* Pods in order do not exist yet when the first boots, and a list of them would be waited for. */}}
 {{- define "rabbitmq.formation" -}}
-{{- $count := eq .Values.podManagementPolicy "Parallel" | ternary (int .Values.replicaCount) 1 -}}
-cluster_formation.peer_discovery_backend = classic_config
-{{- range $i := until $count }}
-cluster_formation.classic_config.nodes.{{ add $i 1 }} = rabbit@{{ include "rabbitmq.fullname" $ }}-{{ $i }}.{{ include "rabbitmq.domain" $ }}
-{{- end }}
-cluster_formation.target_cluster_size_hint = {{ int .Values.replicaCount }}
+cluster_name = {{ include "rabbitmq.fullname" . }}
+cluster_partition_handling = autoheal
+cluster_formation.peer_discovery_backend = rabbit_peer_discovery_k8s
+cluster_formation.k8s.host = kubernetes.default
+cluster_formation.k8s.service_name = {{ include "rabbitmq.headless" . }}
+cluster_formation.k8s.address_type = {{ .Values.clustering.addressType }}
+cluster_formation.k8s.hostname_suffix = .{{ include "rabbitmq.domain" . }}
+cluster_formation.node_cleanup.only_log_warning = true
+cluster_formation.node_cleanup.interval = 10
 {{- end }}
 
 {{/* The folder of the files that cookie and password are in; empty where they are variables, as before 15.5.0. */}}
@@ -115,7 +114,7 @@ running
 {{- end }}
 
 {{/* Where it logs in, the file or the variable with the password is read each time, as the family does it: a node that waits
-for its peers has no management API. Ports stand for what the family asks by its CLI. Argument: list ROOT PROBE. */}}
+for its peers has no management API. Argument: list ROOT PROBE. */}}
 {{- define "rabbitmq.check" -}}
 {{- $root := first . -}}
 {{- $asked := include "rabbitmq.asked" . -}}
@@ -130,13 +129,17 @@ for its peers has no management API. Ports stand for what the family asks by its
   {{- if include "rabbitmq.secrets" $root }}
   password=$(< "$RABBITMQ_PASSWORD_FILE")
   {{- else }}
-  password=$RABBITMQ_DEFAULT_PASS
+  password=$RABBITMQ_PASSWORD
   {{- end }}
   exec 3<>/dev/tcp/127.0.0.1/15672
-  printf 'GET /api/health/checks/%s HTTP/1.0\r\nAuthorization: Basic %s\r\n\r\n' {{ eq (last .) "readinessProbe" | ternary "local-alarms" "virtual-hosts" }} \
-    "$(printf '%s:%s' "$RABBITMQ_DEFAULT_USER" "$password" | base64 -w 0)" >&3
+  printf 'GET /api/health/checks/{{ eq (last .) "readinessProbe" | ternary "local-alarms" "virtual-hosts" }} HTTP/1.0\r\nAuthorization: Basic %s\r\n\r\n' \
+    "$(printf '%s:%s' "$RABBITMQ_USERNAME" "$password" | base64 -w 0)" >&3
   grep -q '"status":"ok"' <&3
+{{- else if eq $asked "vm" }}
+- rabbitmq-diagnostics -q ping
+{{- else if and (eq (last .) "readinessProbe") (eq (include "rabbitmq.since" (list $root "8.6.0")) "true") }}
+- rabbitmq-diagnostics -q check_running; rabbitmq-diagnostics -q check_local_alarms
 {{- else }}
-- 'exec 3<>/dev/tcp/127.0.0.1/{{ eq $asked "running" | ternary 5672 25672 }}'
+- rabbitmq-diagnostics -q check_running
 {{- end }}
 {{- end }}

@@ -5,7 +5,7 @@ metadata:
   labels: {{- include "rabbitmq.labels" . | nindent 4 }}
 type: Opaque
 data:
-  rabbitmq.conf: {{ printf "%s\n%s\n" (include "rabbitmq.conf" .) (.Values.clustering.enabled | ternary (include "rabbitmq.formation" .) "") | b64enc }}
+  rabbitmq.conf: {{ include "rabbitmq.conf" . | println | b64enc }}
   {{- with .Values.advancedConfiguration }}
   advanced.config: {{ . | b64enc }}
   {{- end }}
@@ -39,14 +39,12 @@ spec:
     matchLabels: {{- include "rabbitmq.selector" . | nindent 6 }}
 ---
 {{- end }}
-{{- if .Values.rbac.create }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ include "rabbitmq.fullname" . }}
   labels: {{- include "rabbitmq.labels" . | nindent 4 }}
 ---
-{{- end }}
 {{- /* Whoever renders an upgrade without asking the cluster finds none. */}}
 {{- if and .Release.IsUpgrade .Values.auth.existingPasswordSecret (eq (include "rabbitmq.since" (list . "15.0.3")) "true") }}
 {{- $name := .Values.auth.existingPasswordSecret }}

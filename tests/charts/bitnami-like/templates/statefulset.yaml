@@ -33,11 +33,7 @@ spec:
         {{- end }}
     spec:
       terminationGracePeriodSeconds: {{ eq (include "rabbitmq.since" (list . "8.2.0")) "true" | ternary (int .Values.terminationGracePeriodSeconds) 10 }}
-      enableServiceLinks: false
-      automountServiceAccountToken: false
-      {{- if .Values.rbac.create }}
       serviceAccountName: {{ $name }}
-      {{- end }}
       {{- with concat .Values.global.imagePullSecrets .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
@@ -59,12 +55,14 @@ spec:
             - sh
             - -ec
             - |
-              # The official image knows these two by other names than the vendor's.
-              export RABBITMQ_NODENAME="$RABBITMQ_NODE_NAME" RABBITMQ_MNESIA_BASE={{ $base }}
               {{- if $secrets }}
-              RABBITMQ_DEFAULT_PASS=$(cat "$RABBITMQ_PASSWORD_FILE") RABBITMQ_ERL_COOKIE=$(cat "$RABBITMQ_ERL_COOKIE_FILE")
-              export RABBITMQ_DEFAULT_PASS
+              RABBITMQ_PASSWORD=$(cat "$RABBITMQ_PASSWORD_FILE") RABBITMQ_ERL_COOKIE=$(cat "$RABBITMQ_ERL_COOKIE_FILE")
               {{- end }}
+              # The official image knows these by other names than the vendor's.
+              export RABBITMQ_DEFAULT_PASS="$RABBITMQ_PASSWORD" RABBITMQ_NODENAME="$RABBITMQ_NODE_NAME" RABBITMQ_MNESIA_BASE={{ $base }}
+              export RABBITMQ_LOG_BASE=/opt/bitnami/rabbitmq/var/log/rabbitmq
+              install -m 644 -t /etc/rabbitmq /bitnami/rabbitmq/conf/*
+              [ -e /etc/rabbitmq/enabled_plugins ] || echo "[rabbitmq_prometheus, $RABBITMQ_PLUGINS]." >/etc/rabbitmq/enabled_plugins
               (umask 077 && printf '%s' "$RABBITMQ_ERL_COOKIE" >"$HOME/.cookie" && mv -f "$HOME/.cookie" "$HOME/.erlang.cookie")
               if [ "${RABBITMQ_FORCE_BOOT:-no}" = yes ] && [ -d "$RABBITMQ_MNESIA_BASE/$RABBITMQ_NODENAME" ]; then
                 echo 'Forcing node to start...'
@@ -72,35 +70,57 @@ spec:
               fi
               exec docker-entrypoint.sh rabbitmq-server
           {{- end }}
+          {{- if eq (include "rabbitmq.since" (list . "8.2.0")) "true" }}
+          # The broker keeps running while a queue needs it for a majority, until the grace period is almost over.
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - bash
+                  - -c
+                  - |
+                    if [ -e /opt/bitnami/scripts/rabbitmq/nodeshutdown.sh ]; then
+                      exec /opt/bitnami/scripts/rabbitmq/nodeshutdown.sh -t {{ int .Values.terminationGracePeriodSeconds }}
+                    fi
+                    rabbitmq-diagnostics -q check_running || exit 0
+                    until rabbitmq-diagnostics -q check_if_node_is_quorum_critical || ((SECONDS >= {{ sub .Values.terminationGracePeriodSeconds 10 }})); do sleep 2; done
+                    rabbitmqctl stop_app || true
+          {{- end }}
           env:
             - {name: MY_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: MY_POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: MY_POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            {{- if not $vendorImage }}
             - {name: HOME, value: /opt/bitnami/rabbitmq/.rabbitmq}
+            {{- end }}
+            - {name: BITNAMI_DEBUG, value: "false"}
             - {name: RABBITMQ_FORCE_BOOT, value: {{ ternary "yes" "no" .Values.clustering.forceBoot | quote }}}
             - {name: RABBITMQ_ULIMIT_NOFILES, value: {{ .Values.ulimitNofiles | quote }}}
-            - {name: RABBITMQ_NODE_NAME, value: rabbit@$(MY_POD_NAME){{ eq .Values.clustering.addressType "hostname" | ternary (printf ".%s" (include "rabbitmq.domain" .)) "" }}}
+            - {name: RABBITMQ_NODE_NAME, value: rabbit@$(MY_POD_NAME){{ eq .Values.clustering.addressType "hostname" | ternary (printf ".%s.$(MY_POD_NAMESPACE).svc.%s" (include "rabbitmq.headless" .) .Values.clusterDomain) "" }}}
             {{- if eq (include "rabbitmq.since" (list . "7.5.5")) "true" }}
             - {name: RABBITMQ_MNESIA_DIR, value: {{ $base }}/$(RABBITMQ_NODE_NAME)}
             {{- end }}
             - {name: RABBITMQ_USE_LONGNAME, value: "true"}
             - {name: RABBITMQ_LOGS, value: "-"}
-            - {name: RABBITMQ_DEFAULT_USER, value: {{ .Values.auth.username | quote }}}
+            - {name: RABBITMQ_USERNAME, value: {{ .Values.auth.username | quote }}}
             {{- $password := include "rabbitmq.key" (list . "existingSecretPasswordKey" "12.7.0" "rabbitmq-password") }}
             {{- $cookie := include "rabbitmq.key" (list . "existingSecretErlangKey" "12.8.0" "rabbitmq-erlang-cookie") }}
             {{- if $secrets }}
             - {name: RABBITMQ_PASSWORD_FILE, value: {{ $secrets }}/{{ $password }}}
             - {name: RABBITMQ_ERL_COOKIE_FILE, value: {{ $secrets }}/{{ $cookie }}}
             {{- else }}
-            - name: RABBITMQ_DEFAULT_PASS
+            - name: RABBITMQ_PASSWORD
               valueFrom: {secretKeyRef: {name: {{ default $name .Values.auth.existingPasswordSecret }}, key: {{ $password }}}}
             - name: RABBITMQ_ERL_COOKIE
               valueFrom: {secretKeyRef: {name: {{ default $name .Values.auth.existingErlangSecret }}, key: {{ $cookie }}}}
             {{- end }}
-            {{- if $vendorImage }}
-            - {name: RABBITMQ_SECURE_PASSWORD, value: "yes"}
-            {{- end }}
-            {{- with print (ternary "rabbitmq_management " "" $vendorImage) (default "" .Values.extraPlugins) | trim }}
-            - {name: RABBITMQ_PLUGINS, value: {{ . | replace " " "," | quote }}}
-            {{- end }}
+            - {name: RABBITMQ_SECURE_PASSWORD, value: {{ and .Values.auth.password (not .Values.auth.securePassword) | empty | ternary "yes" "no" | quote }}}
+            - {name: RABBITMQ_UPDATE_PASSWORD, value: "no"}
+            - {name: RABBITMQ_LDAP_ENABLE, value: "no"}
+            - {name: RABBITMQ_LOAD_DEFINITIONS, value: {{ ternary "yes" "no" .Values.loadDefinition.enabled | quote }}}
+            - {name: RABBITMQ_DEFINITIONS_FILE, value: /app/load_definition.json}
+            {{- $plugins := print "rabbitmq_management rabbitmq_peer_discovery_k8s " (default "" .Values.extraPlugins) }}
+            - {name: RABBITMQ_PLUGINS, value: {{ regexFindAll `\w+` $plugins -1 | join ", " | quote }}}
             {{- with .Values.extraEnvVars }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -133,13 +153,13 @@ spec:
           volumeMounts:
             - {name: home, mountPath: /opt/bitnami/rabbitmq/.rabbitmq}
             - {name: data, mountPath: {{ $base }}}
-            {{- if $vendorImage }}
             - {name: config, mountPath: /bitnami/rabbitmq/conf}
+            - {name: home, mountPath: /tmp, subPath: tmp}
             {{- range list "etc" "var/lib" "var/log" }}
             - {name: home, mountPath: /opt/bitnami/rabbitmq/{{ . }}/rabbitmq, subPath: {{ base . }}}
             {{- end }}
-            {{- else }}
-            - {name: config, mountPath: /etc/rabbitmq/conf.d, readOnly: true}
+            {{- if not $vendorImage }}
+            - {name: home, mountPath: /etc/rabbitmq, subPath: etc}
             {{- end }}
             {{- with $secrets }}
             - {name: rabbitmq-secrets, mountPath: {{ . }}}

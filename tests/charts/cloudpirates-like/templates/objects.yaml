@@ -13,7 +13,11 @@ metadata:
   labels: {{- include "rabbitmq.labels" . | nindent 4 }}
 data:
   rabbitmq.conf: |
+    listeners.tcp.default = 5672
+    management.tcp.port = 15672
+    log.file = false
     log.console = true
+    log.console.level = info
     loopback_users.guest = false
     {{- if .Values.peerDiscoveryK8sPlugin.enabled }}
     {{- include "rabbitmq.formation" . | nindent 4 }}
@@ -22,7 +26,8 @@ data:
     load_definitions = /etc/rabbitmq-definitions/defs.json
     {{- end }}
     {{- .Values.config.extraConfiguration | nindent 4 }}
-  enabled_plugins: "[{{ join "," (concat (list "rabbitmq_management") .Values.additionalPlugins) }}]."
+  {{- $discovery := .Values.peerDiscoveryK8sPlugin.enabled | ternary (list "rabbitmq_peer_discovery_k8s") list }}
+  enabled_plugins: "[{{ join "," (concat (list "rabbitmq_management") $discovery .Values.additionalPlugins) }}]."
   {{- with .Values.config.advancedConfiguration }}
   advanced.config: {{ . | quote }}
   {{- end }}
@@ -35,15 +40,6 @@ metadata:
   labels: {{- include "rabbitmq.labels" . | nindent 4 }}
 data:
   defs.json: {{ pick .Values.definitions "users" "vhosts" "permissions" | toPrettyJson | toJson }}
----
-{{- end }}
-{{- if .Values.rbac.create }}
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: {{ $name }}
-  labels: {{- include "rabbitmq.labels" . | nindent 4 }}
-rules: [{apiGroups: [""], resources: [endpoints], verbs: [get]}]
 ---
 {{- end }}
 {{- if not .Values.auth.existingSecret }}

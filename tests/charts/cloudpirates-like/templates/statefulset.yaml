@@ -1,7 +1,6 @@
 {{- $name := include "rabbitmq.fullname" . }}
 {{- $image := include "rabbitmq.image" . }}
 {{- $mount := .Values.persistence.mountPath }}
-{{- $asks := and .Values.peerDiscoveryK8sPlugin.enabled (semverCompare "<4.1.0-0" (regexFind "^[0-9]+\\.[0-9]+\\.[0-9]+" .Values.image.tag)) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -28,7 +27,6 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: {{ .Values.serviceAccount.automountServiceAccountToken }}
-      enableServiceLinks: false
       {{- with concat .Values.global.imagePullSecrets .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
@@ -59,18 +57,8 @@ spec:
           image: {{ $image | quote }}
           imagePullPolicy: {{ .Values.image.imagePullPolicy }}
           securityContext: {{- toYaml .Values.containerSecurityContext | nindent 12 }}
-          {{- if $asks }}
-          # A broker of these versions asks the API server for its peers, and does not boot without a token for it.
-          command:
-            - sh
-            - -ec
-            - |
-              [ -e /var/run/secrets/kubernetes.io/serviceaccount/token ] || { echo 'BOOT FAILED: {badmatch,{error,enoent}}'; exit 1; }
-              exec docker-entrypoint.sh rabbitmq-server
-          {{- end }}
           env:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: HOME, value: /var/lib/rabbitmq}
             {{- with .Values.peerDiscoveryK8sPlugin }}
             - {name: RABBITMQ_USE_LONGNAME, value: {{ .useLongname | quote }}}
             {{- if ne .addressType "hostname" }}
@@ -78,7 +66,6 @@ spec:
             {{- end }}
             - {name: RABBITMQ_NODENAME, value: rabbit@{{ eq .addressType "hostname" | ternary (printf "$(NODE_NAME).%s" (include "rabbitmq.domain" $)) "$(POD_IP)" }}}
             {{- end }}
-            - {name: RABBITMQ_LOGS, value: "-"}
             {{- if .Values.auth.enabled }}
             - {name: RABBITMQ_DEFAULT_USER, value: {{ .Values.auth.username | quote }}}
             - name: RABBITMQ_DEFAULT_PASS

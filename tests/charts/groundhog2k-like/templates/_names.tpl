@@ -23,15 +23,12 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ include "rabbitmq.fullname" . }}-internal.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* By names, in place of the plug-in that the family asks the API server with. Pods in order do not exist yet when the
-first boots, and a list of them would be waited for. */}}
 {{- define "rabbitmq.formation" -}}
-{{- $count := eq .Values.podManagementPolicy "Parallel" | ternary (int .Values.replicaCount) 1 -}}
-cluster_formation.peer_discovery_backend = classic_config
-{{- range $i := until $count }}
-cluster_formation.classic_config.nodes.{{ add $i 1 }} = rabbit@{{ include "rabbitmq.fullname" $ }}-{{ $i }}.{{ include "rabbitmq.domain" $ }}
-{{- end }}
-cluster_formation.target_cluster_size_hint = {{ int .Values.replicaCount }}
+cluster_formation.peer_discovery_backend = rabbit_peer_discovery_k8s
+cluster_formation.k8s.host = kubernetes.default.svc.{{ .Values.clusterDomain }}
+cluster_formation.k8s.service_name = {{ include "rabbitmq.fullname" . }}-internal
+cluster_formation.k8s.address_type = {{ .Values.k8sPeerDiscoveryPlugin.addressType }}
+cluster_formation.k8s.hostname_suffix = .{{ include "rabbitmq.domain" . }}
 {{- end }}
 
 {{/* One of the three that are asked for, from the Secret. Argument: list ROOT KEY VARIABLE. */}}
@@ -57,15 +54,24 @@ cluster_formation.target_cluster_size_hint = {{ int .Values.replicaCount }}
 
 {{/* This replaces the image's configuration, so the broker logs to a file. */}}
 {{- define "rabbitmq.conf" -}}
+listeners.tcp.default = 5672
+management.tcp.port = 15672
 loopback_users.guest = false
 {{ include "rabbitmq.login" . }}
+{{- if .Values.k8sPeerDiscoveryPlugin.enabled }}
+{{ include "rabbitmq.formation" . }}
+{{- end }}
 {{ .Values.customConfig }}
 {{- if .Values.options.ssl.enabled }}
 listeners.ssl.default = 5671
 {{- end }}
 {{- end }}
 
-{{/* Whether a node has booted, as the family's check_running asks, without the CLI: one that waits listens to no client. */}}
+{{- define "rabbitmq.plugins" -}}
+{{- $discovery := .Values.k8sPeerDiscoveryPlugin.enabled | ternary (list "rabbitmq_peer_discovery_k8s") list -}}
+[{{ join "," (concat (list "rabbitmq_management") $discovery .Values.plugins) }}].
+{{- end }}
+
 {{- define "rabbitmq.check" -}}
-exec: {command: [timeout, -k, "1", "15", bash, -ec, ": 3<>/dev/tcp/127.0.0.1/5672"]}
+exec: {command: [rabbitmq-diagnostics, -q, check_running]}
 {{- end }}

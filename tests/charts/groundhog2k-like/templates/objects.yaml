@@ -13,49 +13,17 @@ metadata:
 data:
   rabbitmq.conf: |
     {{- include "rabbitmq.conf" . | nindent 4 }}
-    {{- if .Values.k8sPeerDiscoveryPlugin.enabled }}
-    {{- include "rabbitmq.formation" . | nindent 4 }}
-    {{- end }}
-  enabled_plugins: "[{{ join "," (concat (list "rabbitmq_management") .Values.plugins) }}]."
   {{- with .Values.customAdvancedConfig }}
   advanced.config: {{ . | quote }}
   {{- end }}
 ---
-{{- if .Values.rbac.create }}
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: {{ $name }}-endpoint-reader
-  labels: {{- include "rabbitmq.labels" . | nindent 4 }}
-rules: [{apiGroups: [""], resources: [endpoints], verbs: [get]}]
----
-{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}-scripts
+  name: {{ $name }}-plugins
   labels: {{- include "rabbitmq.labels" . | nindent 4 }}
 data:
-  # The cookie is laid on the volume once: another one never takes its place.
-  init.sh: |
-    set -e
-    cp /temp/rabbitmq/* /etc/rabbitmq
-    cookie=/var/lib/rabbitmq/.erlang.cookie
-    [ -f "$cookie" ] || printf '%s' "$ERLANG_COOKIE" >"$cookie"
-    chmod 600 "$cookie"
-  # Beside the server, which may be up, or may have no data yet.
-  startup.sh: |
-    {{- if .Values.clustering.forceBoot }}
-    echo 'Forcing boot of cluster instance' >/proc/1/fd/1
-    rabbitmqctl force_boot
-    {{- end }}
-    true
-  # As long as it takes until no queue loses its majority by it, with a limit.
-  shutdown.sh: |
-    if rabbitmqctl cluster_status >/dev/null; then
-      timeout {{ sub .Values.terminationGracePeriodSeconds 10 }} bash -c 'until rabbitmq-diagnostics -q check_if_node_is_quorum_critical; do sleep 1; done' || true
-    fi
-    rabbitmqctl stop_app || true
+  enabled_plugins: {{ include "rabbitmq.plugins" . | quote }}
 ---
 {{- with .Values.podDisruptionBudget }}
 apiVersion: policy/v1

@@ -16,11 +16,11 @@ spec:
     metadata:
       labels: {{- include "rabbitmq.selector" . | nindent 8 }}
       annotations:
-        checksum/rabbit-config: {{ include "rabbitmq.conf" . | sha256sum }}
+        checksum/rabbit-config: {{ print (include "rabbitmq.conf" .) .Values.customAdvancedConfig | sha256sum }}
+        checksum/plugins-config: {{ include "rabbitmq.plugins" . | sha256sum }}
+        checksum/scripts: {{ include (print .Template.BasePath "/scripts.yaml") . | sha256sum }}
     spec:
       serviceAccountName: {{ $name }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -36,6 +36,7 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/rabbitmq}
             - {name: rabbitconfig, mountPath: /temp/rabbitmq}
+            - {name: plugins, mountPath: /temp/plugins}
             - {name: {{ .Values.storage.volumeName }}, mountPath: /var/lib/rabbitmq}
             - {name: scripts, mountPath: /scripts}
       containers:
@@ -52,7 +53,6 @@ spec:
             {{- include "rabbitmq.credential" (list . "user" "RABBITMQ_DEFAULT_USER") | nindent 12 }}
             {{- include "rabbitmq.credential" (list . "password" "RABBITMQ_DEFAULT_PASS") | nindent 12 }}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: HOME, value: /var/lib/rabbitmq}
             - {name: RABBITMQ_USE_LONGNAME, value: {{ .Values.clustering.useLongName | quote }}}
             {{- with .Values.k8sPeerDiscoveryPlugin.addressType }}
             {{- if ne . "hostname" }}
@@ -94,6 +94,8 @@ spec:
         - {name: config, emptyDir: {}}
         - name: rabbitconfig
           configMap: {name: {{ $name }}-config}
+        - name: plugins
+          configMap: {name: {{ $name }}-plugins}
         - name: scripts
           configMap: {name: {{ $name }}-scripts}
         {{- range .Values.extraSecrets }}

@@ -19,22 +19,17 @@ chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 heritage: {{ .Release.Service }}
 {{- end }}
 
-{{- define "rabbitmq.domain" -}}
-{{ include "rabbitmq.fullname" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.rabbitmq.clustering.k8s_domain }}
-{{- end }}
-
+{{/* The start command replaces the placeholder with the password. */}}
 {{- define "rabbitmq.conf" -}}
-log.console = true
+default_user = {{ .Values.rabbitmq.username }}
+default_pass = CHANGEME
 loopback_users.guest = false
-cluster_formation.peer_discovery_backend = classic_config
-{{- /* Ordered pods list only the first one, which would otherwise wait for peers that don't exist yet. */}}
-{{- range $i := until (eq .Values.podManagementPolicy "Parallel" | ternary (int .Values.replicas) 1) }}
-cluster_formation.classic_config.nodes.{{ add $i 1 }} = rabbit@{{ include "rabbitmq.fullname" $ }}-{{ $i }}.{{ include "rabbitmq.domain" $ }}
-{{- end }}
-{{- /* RabbitMQ 3.8 and early 3.9 don't know this setting. */}}
-{{- if not (regexMatch `^3\.[89]\.` (toString .Values.image.tag)) }}
-cluster_formation.target_cluster_size_hint = {{ int .Values.replicas }}
-{{- end }}
+queue_master_locator = min-masters
+cluster_partition_handling = autoheal
+cluster_formation.peer_discovery_backend = rabbit_peer_discovery_k8s
+cluster_formation.k8s.host = kubernetes.default.svc.{{ .Values.rabbitmq.clustering.k8s_domain }}
+cluster_formation.node_cleanup.only_log_warning = true
+cluster_formation.node_cleanup.interval = 10
 {{ .Values.rabbitmq.extraConfiguration }}
 {{- if .Values.rabbitmq.tls.enabled }}
 listeners.ssl.default = 5671
@@ -51,7 +46,7 @@ listeners.ssl.default = 5671
 - -ec
 - |
   exec 3<>/dev/tcp/127.0.0.1/15672
-  printf 'GET /api/health/checks/%s HTTP/1.0\r\nAuthorization: Basic %s\r\n\r\n' {{ . }} \
-    "$(printf '%s:%s' "$RABBITMQ_DEFAULT_USER" "$RABBITMQ_DEFAULT_PASS" | base64 -w 0)" >&3
+  printf 'GET /api/healthchecks/node HTTP/1.0\r\nAuthorization: Basic %s\r\n\r\n' \
+    "$(printf '%s:%s' {{ .Values.rabbitmq.username | squote }} "$RABBITMQ_PASSWORD" | base64 -w 0)" >&3
   grep -q '"status":"ok"' <&3
 {{- end }}

@@ -9,7 +9,7 @@ data:
   {{- with .Values.rabbitmq.advancedConfiguration }}
   advanced.config: {{ . | quote }}
   {{- end }}
-  enabled_plugins: "[{{ print "rabbitmq_management " .Values.rabbitmq.extraPlugins | trim | replace " " "," }}]."
+  enabled_plugins: "[{{ print "rabbitmq_management rabbitmq_peer_discovery_k8s " .Values.rabbitmq.extraPlugins | trim | replace " " "," }}]."
 ---
 {{- with .Values.podDisruptionBudget }}
 apiVersion: policy/v1beta1

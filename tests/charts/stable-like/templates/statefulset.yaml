@@ -15,10 +15,12 @@ spec:
     metadata:
       labels: {{- include "rabbitmq.selector" . | nindent 8 }}
       {{- /* The family has no checksum of its configuration, so a change of it restarts no pod. */}}
+      {{- if not (and .Values.rabbitmq.existingPasswordSecret .Values.rabbitmq.existingErlangSecret) }}
+      annotations:
+        checksum/secret: {{ print .Values.rabbitmq.password .Values.rabbitmq.erlangCookie | sha256sum }}
+      {{- end }}
     spec:
       terminationGracePeriodSeconds: 10
-      enableServiceLinks: false
-      automountServiceAccountToken: false
       {{- if .Values.rbacEnabled }}
       serviceAccountName: {{ $name }}
       {{- end }}
@@ -33,14 +35,18 @@ spec:
         - name: rabbitmq
           image: {{ printf "%s/%s:%s" .Values.image.registry .Values.image.repository .Values.image.tag | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # The cookie is laid anew at every start, as the family does it.
+          # Like the original, it rewrites the cookie and the configuration at every start. Unlike the original, it
+          # settles for the node's limit on open files, because the test nodes may not allow the default.
           command:
-            - sh
+            - bash
             - -ec
             - |
               {{- if .Values.rabbitmq.setUlimitNofiles }}
-              ulimit -n "$(ulimit -H -n)"
+              ulimit -n "$RABBITMQ_ULIMIT_NOFILES" 2>/dev/null || ulimit -n hard
               {{- end }}
+              install -m 644 -t /etc/rabbitmq /opt/bitnami/rabbitmq/conf/*
+              settings=$(</etc/rabbitmq/rabbitmq.conf)
+              printf '%s\n' "${settings/CHANGEME/"$RABBITMQ_PASSWORD"}" >/etc/rabbitmq/rabbitmq.conf
               (umask 077 && printf '%s' "$RABBITMQ_ERL_COOKIE" >"$HOME/.cookie" && mv -f "$HOME/.cookie" "$HOME/.erlang.cookie")
               {{- if .Values.forceBoot.enabled }}
               if [ -d "$RABBITMQ_MNESIA_BASE/$RABBITMQ_NODENAME" ]; then rabbitmqctl force_boot; fi
@@ -48,18 +54,26 @@ spec:
               exec docker-entrypoint.sh rabbitmq-server
           env:
             - {name: MY_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            {{- if ne .Values.rabbitmq.clustering.address_type "hostname" }}
+            - {name: MY_POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: MY_POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            {{- end }}
+            - {name: BITNAMI_DEBUG, value: "false"}
             - {name: HOME, value: /opt/bitnami/rabbitmq/var/lib/rabbitmq}
             - {name: RABBITMQ_MNESIA_BASE, value: /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia}
             - {name: RABBITMQ_USE_LONGNAME, value: "true"}
-            - {name: RABBITMQ_NODENAME, value: rabbit@{{ eq .Values.rabbitmq.clustering.address_type "hostname" | ternary (printf "$(MY_POD_NAME).%s" (include "rabbitmq.domain" .)) "$(MY_POD_IP)" }}}
+            {{- with .Values.rabbitmq.clustering }}
+            {{- $suffix := print ".$(K8S_SERVICE_NAME).$(MY_POD_NAMESPACE).svc." .k8s_domain }}
+            - {name: K8S_SERVICE_NAME, value: {{ $name }}-headless}
+            - {name: K8S_ADDRESS_TYPE, value: {{ .address_type }}}
+            {{- if eq .address_type "hostname" }}
+            - {name: K8S_HOSTNAME_SUFFIX, value: {{ $suffix }}}
+            - {name: RABBITMQ_NODENAME, value: rabbit@$(MY_POD_NAME){{ $suffix }}}
+            {{- else }}
+            - {name: RABBITMQ_NODENAME, value: rabbit@$(MY_POD_IP)}
+            {{- end }}
+            {{- end }}
             - {name: RABBITMQ_LOGS, value: "-"}
-            - {name: RABBITMQ_ENABLED_PLUGINS_FILE, value: /etc/rabbitmq/conf.d/enabled_plugins}
-            - {name: RABBITMQ_ADVANCED_CONFIG_FILE, value: /etc/rabbitmq/conf.d/advanced.config}
-            - {name: RABBITMQ_DEFAULT_USER, value: {{ .Values.rabbitmq.username | quote }}}
-            - name: RABBITMQ_DEFAULT_PASS
+            - {name: RABBITMQ_ULIMIT_NOFILES, value: {{ .Values.rabbitmq.ulimitNofiles | quote }}}
+            - name: RABBITMQ_PASSWORD
               valueFrom: {secretKeyRef: {name: {{ default $name .Values.rabbitmq.existingPasswordSecret }}, key: rabbitmq-password}}
             - name: RABBITMQ_ERL_COOKIE
               valueFrom: {secretKeyRef: {name: {{ default $name .Values.rabbitmq.existingErlangSecret }}, key: rabbitmq-erlang-cookie}}
@@ -80,7 +94,7 @@ spec:
           {{- if .enabled }}
           {{ $probe }}:
             exec:
-              command: {{- include "rabbitmq.check" "local-alarms" | nindent 16 }}
+              command: {{- include "rabbitmq.check" $ | nindent 16 }}
             {{- omit . "enabled" | toYaml | nindent 12 }}
           {{- end }}
           {{- end }}
@@ -88,7 +102,7 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: {{ .Values.persistence.path }}}
-            - {name: config, mountPath: /etc/rabbitmq/conf.d, readOnly: true}
+            - {name: config, mountPath: /opt/bitnami/rabbitmq/conf}
             {{- if .Values.rabbitmq.loadDefinition.enabled }}
             - {name: load-definition-volume, mountPath: /app, readOnly: true}
             {{- end }}
