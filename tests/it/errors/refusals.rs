@@ -204,7 +204,7 @@ fn rejects_an_unknown_storage_class() {
     assert_snapshot!(refused(&world.run(&INSTALL), 78), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: `storage.class`: the cluster has no StorageClass `rook-ceph-block`; nothing was changed
-    hint: available: fast, standard
+    hint: available: standard, fast
     see: mqctl explain STORAGE-CLASS
     ");
     ["storageclass.fast", "storageclass.standard"]
