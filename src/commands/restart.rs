@@ -38,7 +38,7 @@ pub(crate) fn run(args: &RestartArgs, context: &Context) -> Result<ExitCode> {
     let local = credentials::local(context, &release.profile)?;
     let mut live = lifecycle::observe(context, &release)?;
 
-    let plan = restart::restart(&live, context.timeout_or(release.profile.timeouts.boot))?;
+    let plan = restart::restart(&live)?;
 
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut live)?;
     context.run_plan(plan.with_secrets(&mut credentials.secrets))

@@ -32,8 +32,7 @@ pub(crate) fn run(args: &StartArgs, context: &Context) -> Result<ExitCode> {
     let local = credentials::local(context, profile)?;
     let mut live = lifecycle::observe(context, &release)?;
 
-    let timeout = context.timeout_or(profile.timeouts.boot);
-    let plan = stop::start(&live, timeout)?;
+    let plan = stop::start(&live)?;
 
     let mut credentials = credentials::check_against_cluster(local, profile, &mut live)?;
     context.run_plan(plan.with_secrets(&mut credentials.secrets))

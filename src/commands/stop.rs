@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::live::discovery;
 use crate::operations::lifecycle::observe;
-use crate::operations::lifecycle::stop::plan_stop;
+use crate::operations::lifecycle::stop::stop;
 
 /// Stop all brokers but keep the release and its data
 ///
@@ -33,5 +33,5 @@ pub(crate) fn run(args: &StopArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools_for(&release.target)?;
     let live = observe(context, &release)?;
 
-    context.run_plan(&plan_stop(context, &live)?)
+    context.run_plan(&stop(context, &live)?)
 }

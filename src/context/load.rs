@@ -49,15 +49,18 @@ impl Context {
     pub(crate) fn load_parsed(&self, profile: Profile) -> Result<Release> {
         process::remove_from_env(secret_variables::in_credentials(&profile.credentials));
 
-        let target = self.target(&profile)?;
-        self.loaded.set(target.clone()).ok();
-        self.profile_keys.set(profile.keys()).ok();
-        self.require_known_cluster(&profile)?;
-        Ok(Release::new(profile, target))
+        let release = self.release(profile)?;
+        self.loaded.set(release.target.clone()).ok();
+        self.profile_keys.set(release.profile.keys()).ok();
+        self.require_known_cluster(&release.profile)?;
+        Ok(release)
     }
 
     /// Returns the release for a draft profile, or for one loaded from another file.
-    pub(crate) fn release(&self, profile: Profile) -> Result<Release> {
+    pub(crate) fn release(&self, mut profile: Profile) -> Result<Release> {
+        // This is how `--timeout` reaches every planner.
+        profile.timeouts.boot = self.timeout_or(profile.timeouts.boot);
+
         let target = self.target(&profile)?;
         Ok(Release::new(profile, target))
     }

@@ -141,8 +141,7 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
         helm_records::require_usable(&context.tools, &release)?;
     }
 
-    let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let plan = planner::undo(&live, &ask_brokers(context, &live)?, timeout)?;
+    let plan = planner::undo(&live, &ask_brokers(context, &live)?)?;
     if plan.steps.is_empty()
         && let Some(plan) = backup::verify::abandon(context, &release)?
     {

@@ -1,7 +1,5 @@
 //! Plans for breaking another mqctl process's lock and undoing its unfinished work.
 
-use std::time::Duration;
-
 use crate::context::operation::OperationKind;
 use crate::engine::lease::WaitForHolderToStop;
 use crate::engine::{Condition, Danger, LeaseRequest, Plan, Step, Verb};
@@ -71,11 +69,7 @@ pub(super) fn replace_journal(live: &Live, problem: &Problem) -> Plan {
 /// # Errors
 /// The release has to be uninstalled, and Kubernetes would delete its volumes, or a paused rollout
 /// can only go forward.
-pub(super) fn undo(
-    live: &Live,
-    statuses: &[(String, BrokerStatus)],
-    timeout: Duration,
-) -> Result<Plan, Failure> {
+pub(super) fn undo(live: &Live, statuses: &[(String, BrokerStatus)]) -> Result<Plan, Failure> {
     let mut warnings = Vec::from_iter(running_helm_warning(live));
     let mut repairs = Vec::from_iter(pending_release::clear(live, false)?);
     match reverse_rollout(live, &repairs) {
@@ -95,7 +89,7 @@ pub(super) fn undo(
 
         // If the brokers can't start, `next_steps` suggests a command that explains why.
         let needs_start = restarts_brokers(live) || (live.is_sync_suspended() && is_whole(live));
-        match needs_start.then(|| stop::start(live, timeout)) {
+        match needs_start.then(|| stop::start(live)) {
             Some(Ok(start)) => repairs.extend(start.steps),
             _ if live.operation().is_some() => repairs.extend(start::withdraw_announcement(live)),
             _ => {}
@@ -124,7 +118,6 @@ pub(super) fn undo(
         warnings,
         no_change_message: "nothing to abandon: no command was interrupted".into(),
         next_steps: next_steps(live),
-        timeout,
         lease: Some(LeaseRequest { baseline, ..take_over(live) }),
         ..Plan::new("abandon", live.release(), live, steps)
     };

@@ -10,9 +10,8 @@ use crate::engine::PlanRun;
 use crate::error::exit_code::ExitCode;
 use crate::live::refusals::require_running_set;
 use crate::live::{credentials, discovery};
-use crate::operations::backup::create::{
-    BackupRequest, abandon, health, observe, plan, start_again,
-};
+use crate::operations::backup::create::planner::start_again;
+use crate::operations::backup::create::{BackupRequest, abandon, health, observe, plan};
 use crate::text::{mqctl, text};
 use crate::ui::output;
 
@@ -49,12 +48,12 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     let mut live = observe(context, &release)?;
 
     // Do this before opening the repository, so that a repository error can't leave a broker down.
-    let is_interrupted = live.journal.operation_kind() == Some(OperationKind::Backup);
-    if is_interrupted && context.globals.dry_run {
-        return context.run_plan(&start_again(context, &live));
-    }
-    if is_interrupted {
-        let plan = start_again(context, &live);
+    if live.journal.operation_kind() == Some(OperationKind::Backup) {
+        let plan = start_again(&live);
+        if context.globals.dry_run {
+            return context.run_plan(&plan);
+        }
+
         let exit_code = context.run_plan(PlanRun::from(&plan).secondary())?;
         if !exit_code.is_done() {
             return Ok(exit_code);

@@ -46,7 +46,6 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
     let plan_of = |steps| Plan {
         lease: None,
         fails_on_stuck_pods: true,
-        timeout: context.timeout_or(live.profile.timeouts.boot),
         ..Plan::new("backup verify", &release, &ClusterState::default(), steps)
     };
     let clean_up = plan_of(vec![delete_namespace(&release)]);

@@ -69,7 +69,7 @@ pub(crate) fn run(args: &CtlArgs, context: &Context) -> Result<ExitCode> {
         Some(broker) => named_pod(&release, &state, broker)?,
         None => default_pod(&release, &state, invocation.impact())?,
     };
-    let limit = context.timeout_or(release.profile.timeouts.boot);
+    let limit = release.profile.timeouts.boot;
     let asks_for_password = invocation.reads_password() && std::io::stdin().is_terminal();
     let streams = if asks_for_password { &["--stdin"] } else { stream_flags() };
     let op = exec(&release.target, pod, &invocation, streams, limit);

@@ -293,8 +293,7 @@ fn prepare_import(
     }
 
     context.require_tools_for(&release.target)?;
-    let timeout = context.timeout_or(profile.timeouts.boot);
-    let (state, pod, exported) = fetch_when_ready(context, release, timeout)?;
+    let (state, pod, exported) = fetch_when_ready(context, release)?;
     let release = state.release();
     let diff = compare::compare(context, target, &pod, &checked.content, &exported)?;
 
@@ -317,8 +316,7 @@ fn prepare_import(
         if diff.conflicts().is_empty() { ExitCode::Success } else { ExitCode::PartialFailure };
     let backup = backup::file(context, target)?;
     let input = ImportInput { release, state: &state, pod: &pod, backup };
-    let plan = Plan { timeout, ..import::plan(&input, checked, diff, pruning)? };
-    Ok((plan, outcome))
+    Ok((import::plan(&input, checked, diff, pruning)?, outcome))
 }
 
 fn report_surplus(file: &Definitions, exported: &DefinitionsDocument, profile: &Profile) {
@@ -352,14 +350,16 @@ fn warn_of_untyped_queues(
 fn fetch_when_ready(
     context: &Context,
     release: &Release,
-    timeout: Duration,
 ) -> Result<(Live, String, DefinitionsDocument)> {
     let query = StateQuery::new(release, &IMPORT_PERMISSIONS);
     let state = lease::observe_when_free(context, &query)?;
     require_permissions(&state, &release.target)?;
 
-    let limit =
-        if context.globals.dry_run || state.pods.is_empty() { Duration::ZERO } else { timeout };
+    let limit = if context.globals.dry_run || state.pods.is_empty() {
+        Duration::ZERO
+    } else {
+        release.profile.timeouts.boot
+    };
     let mut first_state = Some(state);
     tasks::retry(context, limit, &|message| output::print_status(message), &mut || {
         let state = match first_state.take() {

@@ -160,8 +160,7 @@ fn examine_cluster(
                 && Diagnosis::new(target, &snapshot, filter).verdict() == Verdict::Healthy);
         Ok(if is_done { Break(snapshot) } else { Continue(snapshot) })
     };
-    let timeout =
-        if args.wait { context.timeout_or(profile.timeouts.boot) } else { Duration::ZERO };
+    let timeout = if args.wait { profile.timeouts.boot } else { Duration::ZERO };
     let mut snapshot =
         clock::poll(timeout, |_| PAUSE, || context.stop_if_interrupted(), examine_once)?;
 

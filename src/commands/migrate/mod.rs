@@ -241,7 +241,6 @@ fn side_by_side(
         queues,
         missing: &missing,
         backup: backup::file(context, &old.release.target)?,
-        timeout: context.timeout_or(profile.timeouts.boot),
     })?;
 
     // Only ask to give up TLS-only brokers once the migration is known to be possible.
@@ -320,7 +319,7 @@ fn plan_shutdown(context: &Context, release: &Release) -> Result<(Plan, Live)> {
     } else {
         let state = lifecycle::observe(context, release)?;
         if !state.claims.is_empty() {
-            return Ok((stop::plan_stop(context, &state)?, state));
+            return Ok((stop::stop(context, &state)?, state));
         }
         (
             state,

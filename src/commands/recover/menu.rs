@@ -93,8 +93,7 @@ fn ask(
             }
             1 => {
                 let selected = select_if_allowed(context, outage, best)?;
-                let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
-                let plan = outage.plan(&selected, "recover", None, timeout)?;
+                let plan = outage.plan(&selected, "recover", None)?;
                 output::print_status_verbatim(&plan.commands_in_text());
                 output::print_status_always(
                     "Don't paste these commands. They only outline the recommended recovery, and \

@@ -38,10 +38,8 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
             }
         };
 
-    let timeout = context.timeout_or(release.profile.timeouts.boot);
     let Some(health) = &outage.health else { return Ok(print_verdict(context, &outage)) };
-    let Some(mut plan) = repair_queues(release, state, &cluster, health, may_empty, timeout)?
-    else {
+    let Some(mut plan) = repair_queues(release, state, &cluster, health, may_empty)? else {
         return Ok(print_verdict(context, &outage));
     };
     if plan.impact().is_destructive() {

@@ -99,7 +99,6 @@ pub(crate) fn plan(context: &Context, input: &SwitchInput<'_>) -> Result<Plan> {
         approval,
         live_risks: lint::of_profile(new, next.objects()),
         next_steps: vec![ready_line(target), text!["Next: ", mqctl!["status", profile.name]]],
-        timeout,
         ..Plan::new("migrate", new, live, steps)
     };
     plan.notes.explanations.extend([

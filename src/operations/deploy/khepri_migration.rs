@@ -45,7 +45,6 @@ pub(super) fn settle(request: &ChangeRequest<'_>, next: &NextRevision) -> Option
 
     Some(Plan {
         summary: "Repair the interrupted move to Khepri, then upgrade in a second plan".to_owned(),
-        timeout: request.timeout,
         ..Plan::new(request.operation.command_name(), release, state, vec![step])
     })
 }

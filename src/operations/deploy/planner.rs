@@ -250,7 +250,6 @@ fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
         } else {
             vec![ready_line(&release.target)]
         },
-        timeout: change.timeout,
         deploy_options: Some(options(change)),
         ..Plan::new(change.operation.command_name(), release, state, Vec::new())
     }
@@ -622,7 +621,7 @@ fn boot(change: &ReleaseChange<'_>, rollout: Option<&Rollout>) -> Step {
     } else {
         start::unready(change.state, names)
     };
-    let (object, detail) = start::describe_boot(&booting, names, change.timeout);
+    let (object, detail) = start::describe_boot(&booting, names, profile.timeouts.boot);
     let mut step = match rollout {
         Some(rollout) => rollout::replace_pods(change, rollout),
         None => Step::reads(Verb::WAIT_FOR, object, detail),

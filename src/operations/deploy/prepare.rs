@@ -166,8 +166,7 @@ pub(crate) fn prepare_for(
     let operation = context.operation.as_ref();
     let upgrades = state.release.is_present() && !opt_ins.without_chart;
     if upgrades && mode != Mode::Preview && operation.is_some_and(OperationKind::deploys) {
-        let timeout = context.timeout_or(profile.timeouts.boot);
-        if let Some(plan) = upgrade_path::await_rollout(release, &state, timeout) {
+        if let Some(plan) = upgrade_path::await_rollout(release, &state) {
             return Ok(PreparedPlan::prerequisite(plan, local));
         }
     }
@@ -237,7 +236,6 @@ pub(crate) fn plan_change(
         now: context.now(),
         credentials,
         chart: profile.chart_source(&context.cache()?),
-        timeout: context.timeout_or(profile.timeouts.boot),
         address_timeout: context.timeout_or(exposure::LIMIT),
         operation: mode.command(state),
         opt_ins,

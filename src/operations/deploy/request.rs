@@ -40,8 +40,6 @@ pub struct ChangeRequest<'a> {
     pub credentials: &'a ResolvedCredentials,
     /// The chart, as it is passed to Helm.
     pub chart: ChartSource,
-    /// How long to wait for the brokers to boot.
-    pub timeout: Duration,
     /// How long to wait for the external address.
     pub address_timeout: Duration,
     pub operation: DeployCommand,

@@ -5,8 +5,6 @@
 //! profile changes. Each later step changes only the image tag. mqctl records each version that
 //! boots, so the next run can pick up from there.
 
-use std::time::Duration;
-
 use anyhow::Result;
 
 use super::next_revision::NextRevision;
@@ -168,11 +166,7 @@ pub(crate) fn write_profile_first(plan: &mut Plan, profile: &Profile, text: Stri
 
 /// Plans to wait for a version step that Kubernetes is still rolling out after mqctl was
 /// interrupted. Planning the remaining steps takes a response from every broker.
-pub(super) fn await_rollout(
-    release: &Release,
-    state: &ClusterState,
-    timeout: Duration,
-) -> Option<Plan> {
+pub(super) fn await_rollout(release: &Release, state: &ClusterState) -> Option<Plan> {
     let profile = &release.profile;
     let set = state.stateful_set.as_ref()?;
     if set.all_ready()
@@ -200,7 +194,6 @@ pub(super) fn await_rollout(
         .done(format!("All brokers are running {tag}"));
     Some(Plan {
         summary: format!("Upgrade: {}", profile_file::about(profile)),
-        timeout,
         ..Plan::new("upgrade", release, state, vec![step])
     })
 }
@@ -346,7 +339,8 @@ pub(super) fn later_steps(change: &ReleaseChange<'_>) -> Vec<Step> {
 }
 
 fn enable_flags(change: &ReleaseChange<'_>, series: Series) -> Step {
-    let enable = |flag| kubectl::enable_feature_flag(&change.release.target, flag, change.timeout);
+    let Release { profile, target, .. } = change.release;
+    let enable = |flag| kubectl::enable_feature_flag(target, flag, profile.timeouts.boot);
 
     let detail = "all stable flags; can't be undone";
     let step = Step::changes(Verb::ENABLE, format!("the {series} feature flags"), detail);

@@ -1,8 +1,6 @@
 //! Plans a deletion: stop the brokers in order, uninstall the release, and keep the volumes and the
 //! Secret. With `--purge` these are deleted too.
 
-use std::time::Duration;
-
 use anyhow::Result;
 
 use crate::chart::profile_hint;
@@ -32,7 +30,7 @@ use crate::text::{Text, mqctl, text};
 ///
 /// # Errors
 /// Kubernetes would delete volumes that must be kept.
-pub fn delete(live: &Live, purge: bool, timeout: Duration) -> Result<Plan, Failure> {
+pub fn delete(live: &Live, purge: bool) -> Result<Plan, Failure> {
     let release = live.release();
     let names = &release.names;
 
@@ -60,11 +58,8 @@ pub fn delete(live: &Live, purge: bool, timeout: Duration) -> Result<Plan, Failu
         }
     };
 
-    let mut plan = Plan {
-        no_change_message: no_change.into(),
-        timeout,
-        ..Plan::new("delete", release, live, steps)
-    };
+    let mut plan =
+        Plan { no_change_message: no_change.into(), ..Plan::new("delete", release, live, steps) };
     if purge {
         plan.summary = format!("Delete the release, Secret{and_service} and volumes");
     } else {
@@ -177,8 +172,7 @@ pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<
     }
     pending_release::require_no_running_helm(release, &state, context.now())?;
 
-    let timeout = context.timeout_or(profile.timeouts.boot);
-    let mut plan = delete(&state, purge, timeout)?;
+    let mut plan = delete(&state, purge)?;
     plan.begin_with(schedule::delete(release, &state));
     plan.steps.extend(old_mounts::delete(&context.tools, target)?);
     if purge {

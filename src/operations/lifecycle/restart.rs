@@ -1,7 +1,5 @@
 //! Plans `mqctl restart`: one broker at a time, and only while every queue keeps its majority.
 
-use std::time::Duration;
-
 use crate::engine::report::ready_line;
 use crate::engine::{Plan, Step, Verb};
 use crate::error::Failure;
@@ -21,7 +19,7 @@ use crate::text::{mqctl, plurals, text};
 ///
 /// # Errors
 /// The release isn't running, has an unfinished change, or keeps its data outside of volumes.
-pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
+pub(crate) fn restart(live: &Live) -> Result<Plan, Failure> {
     let release = live.release();
     let Release { profile, target, names } = release;
     let set = require_running_set(release, live)?;
@@ -78,7 +76,6 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
         summary: format!("{action} {}", plurals::count(live.size(), "broker")),
         next_steps: vec![ready_line(&release.target)],
         warnings,
-        timeout,
         ..Plan::new("restart", release, live, steps)
     })
 }

@@ -1,8 +1,6 @@
 //! Plans `mqctl stop` and `mqctl start`, which stop a release's brokers temporarily and leave
 //! everything else in place.
 
-use std::time::Duration;
-
 use anyhow::Result;
 
 use crate::context::Context;
@@ -22,18 +20,14 @@ use crate::system::timestamp::Timestamp;
 use crate::text::plurals;
 use crate::text::{mqctl, text};
 
-/// Plans a stop. `user` and `now` are recorded in the journal.
+/// Plans a stop, which records the user and the time in the journal.
 ///
 /// # Errors
 /// There is no StatefulSet, or the data would not survive.
-pub(crate) fn stop(
-    live: &Live,
-    timeout: Duration,
-    user: String,
-    now: Timestamp,
-) -> Result<Plan, Failure> {
+pub(crate) fn stop(context: &Context, live: &Live) -> Result<Plan, Failure> {
     let release = live.release();
     require_installed(release, live)?;
+    let (user, now) = (context.user(live.target()), Timestamp(context.now().as_second()));
     let steps = shut_down(live, &Shutdown::Stop { user, now })?;
 
     let start = mqctl!["start", release.profile.name];
@@ -44,7 +38,6 @@ pub(crate) fn stop(
             text![release.name(), " is stopped. Its data is still on the volumes."],
             text!["To start it again: ", start],
         ],
-        timeout,
         ..Plan::new("stop", release, live, steps)
     })
 }
@@ -53,7 +46,7 @@ pub(crate) fn stop(
 ///
 /// # Errors
 /// There is no StatefulSet, or the operator has stopped the brokers.
-pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
+pub(crate) fn start(live: &Live) -> Result<Plan, Failure> {
     let release = live.release();
     let set = require_installed(release, live)?;
     if live.is_stopped_by_operator() {
@@ -90,7 +83,7 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
         || live.is_sync_suspended()
     {
         let booting = start::unready(live, names);
-        let (object, detail) = start::describe_boot(&booting, names, timeout);
+        let (object, detail) = start::describe_boot(&booting, names, release.profile.timeouts.boot);
         let boot = Step::reads(Verb::WAIT_FOR, object, detail).wait(Condition::AllReady);
         steps.push(boot.done(start::brokers_ready(live.size())));
         steps.push(log_in(release));
@@ -103,13 +96,6 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
         },
         no_change_message: format!("nothing to change ({brokers} ready)").into(),
         next_steps: vec![ready_line(&release.target)],
-        timeout,
         ..Plan::new("start", release, live, steps)
     })
-}
-
-pub(crate) fn plan_stop(context: &Context, live: &Live) -> Result<Plan> {
-    let timeout = context.timeout_or(live.release().profile.timeouts.boot);
-    let now = Timestamp(context.now().as_second());
-    Ok(stop(live, timeout, context.user(live.target()), now)?)
 }

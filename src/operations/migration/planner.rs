@@ -2,7 +2,6 @@
 //! release, imports the old one's definitions, and then drains the old queues with shovels.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use super::selection::{Selection, consumers};
 use super::transfer::{ClusterEndpoint, StartShovels, TransferCheck, TransferStage};
@@ -65,8 +64,6 @@ pub struct MigrationInput<'a> {
     pub missing: &'a [String],
     /// Where to save the old release's definitions.
     pub backup: PathBuf,
-    /// Applies to each wait separately.
-    pub timeout: Duration,
 }
 
 impl MigrationInput<'_> {
@@ -244,8 +241,8 @@ fn wait_until_moved(input: &MigrationInput<'_>, selection: &Selection<'_>) -> St
         return Step::reads(Verb::COMPARE, "the queues", "").action(compare);
     }
 
-    let detail =
-        format!("waits up to {}, then compares the counts", format_duration(input.timeout));
+    let limit = format_duration(input.profile.timeouts.boot);
+    let detail = format!("waits up to {limit}, then compares the counts");
     Step::reads(Verb::MOVE, "the messages", detail)
         .listed()
         .action(input.check(TransferStage::Empty))
@@ -297,7 +294,6 @@ fn plan(input: MigrationInput<'_>, steps: Vec<Step>) -> Plan {
             format!("Connect to {}", input.new.address()).into(),
             text!["Next: ", retire.comment("keeps the volumes")],
         ],
-        timeout: input.timeout,
         lease: input.install.lease.clone().map(|request| LeaseRequest { additional, ..request }),
         ..input.install
     }

@@ -87,8 +87,6 @@ pub struct RecoveryInput<'a> {
     /// Set if the recovery switches the chart's force boot value.
     pub chart: Option<&'a DeployedChart>,
     pub rotation: Option<UnfinishedRotation>,
-    /// The timeout for each wait.
-    pub timeout: Duration,
 }
 
 /// The planner's input, with shortcuts to the parts that most steps need.
@@ -236,7 +234,7 @@ impl<'a> Recovery<'a> {
     }
 
     fn into_plan(self, steps: Vec<Step>) -> Plan {
-        let RecoveryInput { command, release, timeout, .. } = *self.input;
+        let RecoveryInput { command, release, .. } = *self.input;
         let name = &self.profile.name;
 
         let mut warnings: Vec<Text> = Vec::new();
@@ -270,7 +268,6 @@ impl<'a> Recovery<'a> {
             summary: format!("Recovery: {}", self.describe_strategy()),
             warnings,
             next_steps,
-            timeout,
             ..Plan::new(command, release, self.state, steps)
         }
     }
@@ -356,7 +353,7 @@ impl Recovery<'_> {
 
     fn all_ready(&self) -> Step {
         let size = self.state.size();
-        let detail = format!("up to {}", format_duration(self.input.timeout));
+        let detail = format!("up to {}", format_duration(self.profile.timeouts.boot));
         Step::reads(Verb::WAIT_FOR, count(size, "broker"), detail)
             .listed()
             .wait(Condition::AllReady)

@@ -2,7 +2,6 @@
 //! force-boot`.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::Result;
 
@@ -372,7 +371,7 @@ impl Outage {
     /// Returns why a strategy that the evidence allows cannot be planned.
     pub(crate) fn planning_failure(&self, option: &StrategyOption) -> Option<Failure> {
         let selected = SelectedStrategy::new(option.strategy, option.details.clone().ok()?);
-        self.plan(&selected, "recover", None, self.release.profile.timeouts.boot).err()
+        self.plan(&selected, "recover", None).err()
     }
 
     /// Without `chart`, the plan doesn't run Helm.
@@ -381,11 +380,10 @@ impl Outage {
         selected: &SelectedStrategy,
         command: &'static str,
         chart: Option<&DeployedChart>,
-        timeout: Duration,
     ) -> Result<Plan, Failure> {
         discovery::require_stateful_set(&self.release)?;
 
-        self.with_input(selected, command, chart, timeout, |input| match selected.strategy {
+        self.with_input(selected, command, chart, |input| match selected.strategy {
             _ if selected.abandons => recovery::abandon::abandon(input),
             Strategy::Replace => recovery::replace::replace(input),
             Strategy::GiveUp => recovery::give_up::give_up(input),
@@ -395,18 +393,12 @@ impl Outage {
 
     /// The brokers that this strategy would leave running if their nodes are only cut off.
     pub(crate) fn cut_off_brokers(&self, selected: &SelectedStrategy) -> Vec<CutOffBroker> {
-        self.with_input(
-            selected,
-            "recover",
-            None,
-            Duration::ZERO,
-            recovery::give_up::cut_off_brokers,
-        )
+        self.with_input(selected, "recover", None, recovery::give_up::cut_off_brokers)
     }
 
     /// Whether no remedy would let the planner carry out this strategy.
     pub(super) fn is_dead_end(&self, selected: &SelectedStrategy) -> bool {
-        self.with_input(selected, "recover", None, Duration::ZERO, recovery::is_order_impossible)
+        self.with_input(selected, "recover", None, recovery::is_order_impossible)
     }
 
     fn with_input<T>(
@@ -414,7 +406,6 @@ impl Outage {
         selected: &SelectedStrategy,
         command: &'static str,
         chart: Option<&DeployedChart>,
-        timeout: Duration,
         planner: impl FnOnce(&RecoveryInput<'_>) -> T,
     ) -> T {
         let force_boot_method = match (selected.force_boot_method, chart) {
@@ -449,7 +440,6 @@ impl Outage {
             missing_secrets: &self.missing_secrets,
             chart,
             rotation: self.rotation,
-            timeout,
         };
         planner(&input)
     }

@@ -41,9 +41,8 @@ pub(crate) fn run_recovery(
             .secrets;
 
     let (chart, chart_warning) = fetch_chart(context, &mut outage, selected, &secrets)?;
-    let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
     let mut plan = outage
-        .plan(selected, command, chart.as_ref(), timeout)
+        .plan(selected, command, chart.as_ref())
         .map_err(|failure| way_forward::add_hints(context, &outage, failure))?;
     plan.warnings.extend(chart_warning);
     plan.begin_with(volume_reader::delete_leftovers(&plan.target, &outage.state));

@@ -30,8 +30,8 @@ pub(crate) fn run(context: &Context, release: &Release) -> Result<Option<ExitCod
         None if live.journal.restore().is_some() => end_restore(context, &live)?,
         None => return Ok(None),
     };
-    let plan = Plan { timeout: context.timeout_or(plan.timeout), ..plan.abandoning() };
-    context.run_plan(plan.with_secrets(&mut live.secret.take().unwrap_or_default())).map(Some)
+    let mut secrets = live.secret.take().unwrap_or_default();
+    context.run_plan(plan.abandoning().with_secrets(&mut secrets)).map(Some)
 }
 
 /// Returns `None` unless all old volumes still exist.

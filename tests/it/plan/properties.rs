@@ -113,7 +113,7 @@ impl Made {
 
     fn delete(&self) -> Plan {
         let live = Live::new(&Release::new(self.profile(), target()), self.state());
-        delete::delete(&live, self.purge, LIMIT).unwrap()
+        delete::delete(&live, self.purge).unwrap()
     }
 }
 
@@ -188,7 +188,6 @@ fn planned(
         now: jiff::Timestamp::UNIX_EPOCH,
         credentials,
         chart,
-        timeout: LIMIT,
         address_timeout: LIMIT,
         operation: DeployCommand::Install,
         later: &[],

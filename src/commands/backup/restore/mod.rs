@@ -101,7 +101,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
             saved.add_to(&mut plan)?;
         }
         dependencies.add_to(&mut plan);
-        let exit_code = resume(context, &restore, plan, &mut credentials.secrets)?;
+        let exit_code = resume(context, &restore, &plan, &mut credentials.secrets)?;
         old_release::report_kept_volumes(context, release);
         return Ok(exit_code);
     }
@@ -155,12 +155,11 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
 fn resume(
     context: &Context,
     restore: &RestorePlanner<'_>,
-    mut plan: Plan,
+    plan: &Plan,
     secrets: &mut SecretStore,
 ) -> Result<ExitCode> {
     let mut outcome = ExitCode::Success;
     if !plan.steps.is_empty() {
-        plan.timeout = context.timeout_or(restore.release.profile.timeouts.boot);
         if context.globals.dry_run {
             return context.run_plan(plan.with_secrets(secrets));
         }

@@ -53,7 +53,7 @@ pub(crate) struct BackupRequest<'a> {
 
 /// Plans to start any brokers that an interrupted backup left stopped.
 pub(crate) fn abandon(context: &Context, release: &Release) -> Result<Plan> {
-    Ok(start_again(context, &observe(context, release)?))
+    Ok(planner::start_again(&observe(context, release)?))
 }
 
 /// Skips Helm, so that a scheduled backup doesn't need access to Helm's Secrets.
@@ -63,11 +63,6 @@ pub(crate) fn observe(context: &Context, release: &Release) -> Result<Live> {
     let live = lease::observe_when_free(context, &query)?;
     require_readable_journal(&live)?;
     Ok(live)
-}
-
-pub(crate) fn start_again(context: &Context, live: &Live) -> Plan {
-    let timeout = context.timeout_or(live.release().profile.timeouts.boot);
-    Plan { timeout, ..planner::start_again(live) }
 }
 
 pub(crate) fn plan(
@@ -144,7 +139,7 @@ pub(crate) fn plan(
     if !needs_permissions {
         plan = plan.without_permission_check();
     }
-    Ok(Plan { next_steps, timeout: context.timeout_or(profile.timeouts.boot), ..plan })
+    Ok(Plan { next_steps, ..plan })
 }
 
 /// Every broker responded, so the responses line up with the pods.

@@ -303,7 +303,7 @@ fn delete_earlier(backup: &Arc<Backup>, retention: Retention) -> Option<Step> {
 }
 
 /// The plan is empty unless a backup failed or was interrupted.
-pub(super) fn start_again(state: &Live) -> Plan {
+pub(crate) fn start_again(state: &Live) -> Plan {
     let release = state.release();
 
     let mut steps = Vec::new();

@@ -109,7 +109,8 @@ pub(crate) fn plan(
     let plan = Plan {
         summary: format!("Move {volumes} to {} on {class}", storage.size),
         warnings,
-        ..new_plan(context, release, state, steps)
+        operation: Some(OperationKind::MoveVolumes),
+        ..Plan::new("upgrade", release, state, steps)
     };
     Ok(Some(plan))
 }
@@ -151,7 +152,8 @@ pub(crate) fn settle(context: &Context, release: &Release) -> Result<Plan> {
     }
 
     let summary = "Clean up after the interrupted volume move".to_owned();
-    let plan = Plan { summary, ..new_plan(context, release, state, steps) };
+    let operation = Some(OperationKind::MoveVolumes);
+    let plan = Plan { summary, operation, ..Plan::new("upgrade", release, state, steps) };
     Ok(plan.abandoning().without_permission_check())
 }
 
@@ -159,14 +161,6 @@ pub(crate) fn clean_up(context: &Context, release: &Release) {
     if !context.clean_up(|| settle(context, release)) {
         let upgrade = mqctl!["upgrade", release.profile.name];
         output::print_warning(text!["a broker may still be stopped. To start it, run ", upgrade]);
-    }
-}
-
-fn new_plan(context: &Context, release: &Release, state: &ClusterState, steps: Vec<Step>) -> Plan {
-    Plan {
-        operation: Some(OperationKind::MoveVolumes),
-        timeout: context.timeout_or(release.profile.timeouts.boot),
-        ..Plan::new("upgrade", release, state, steps)
     }
 }
 

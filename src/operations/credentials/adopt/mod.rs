@@ -77,7 +77,6 @@ impl AdoptionRequest<'_> {
             adoption: &adoption,
             file,
             backup: if adoption.replaces_in_file { secrets_file::backup_path(file) } else { None },
-            timeout: context.timeout_or(profile.timeouts.boot),
         })?;
         if adoption.password == ChosenSecret::New {
             dependents::add_for_lost_password(context, release, state, &mut plan, &mut secrets)?;

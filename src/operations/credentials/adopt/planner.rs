@@ -2,7 +2,6 @@
 //! lost password is replaced with a new one.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use super::adoption::{Adoption, ChosenSecret};
 use crate::engine::{LocalChange, Plan, Step, Verb, health};
@@ -29,8 +28,6 @@ pub struct AdoptionInput<'a> {
     pub file: &'a Path,
     /// The path for a backup of the secrets file, if the plan replaces secrets in it.
     pub backup: Option<PathBuf>,
-    /// The timeout for each wait.
-    pub timeout: Duration,
 }
 
 impl AdoptionInput<'_> {
@@ -60,7 +57,6 @@ pub fn adopt(input: &AdoptionInput<'_>) -> Result<Plan, Failure> {
         warnings: warnings(input, !steps.is_empty()),
         no_change_message: no_change.into(),
         next_steps: next_steps(input),
-        timeout: input.timeout,
         ..Plan::new("credentials adopt", input.release, input.state, steps)
     })
 }
@@ -113,7 +109,6 @@ fn new_password(input: &AdoptionInput<'_>) -> Result<Vec<Step>, Failure> {
         source: input.adoption.new_password_source,
         file: Some(input.file.to_owned()),
         backup: input.backup.clone(),
-        timeout: input.timeout,
     };
     if !input.adoption.booted {
         return Ok(rotate::planner::store_pending_password(&rotation));

@@ -7,7 +7,6 @@ use serde::Serialize;
 use super::bindings::Bindings;
 use super::read_to_rotate;
 use crate::context::Context;
-use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
 use crate::live::observe::permissions::RENEWAL_PERMISSIONS;
 use crate::live::state::ClusterState;
@@ -25,8 +24,7 @@ pub(crate) fn renew(context: &Context, release: &Release) -> Result<ExitCode> {
     let state = read_to_rotate(context, release, &RENEWAL_PERMISSIONS)?;
     let release = &state.release().clone();
 
-    let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let mut plan = Plan { timeout, ..planner::renew(release, &state)? };
+    let mut plan = planner::renew(release, &state)?;
 
     // A binding must not keep an expired certificate from being renewed with the same authority.
     let is_new = changes_authority(release, &state);

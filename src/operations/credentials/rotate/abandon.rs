@@ -52,7 +52,6 @@ fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Pl
         source,
         file: (!has_source).then(|| local.file.clone()),
         backup: None,
-        timeout: context.timeout_or(profile.timeouts.boot),
     };
 
     let mut plan = plan(&input)?;
@@ -109,7 +108,6 @@ fn plan(input: &RotationInput<'_>) -> Result<Plan, Failure> {
             "Abandoned the rotation.".into(),
             text!["Next: ", mqctl!["status", profile.name]],
         ],
-        timeout: input.timeout,
         ..Plan::new("abandon", release, state, steps)
     })
 }

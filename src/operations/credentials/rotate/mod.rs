@@ -93,7 +93,6 @@ pub(crate) fn prepare(
         source,
         file,
         backup,
-        timeout: context.timeout_or(profile.timeouts.boot),
     };
 
     // Nobody should change the source for a rotation that would then be refused.

@@ -4,7 +4,6 @@
 //! finds both, an earlier rotation was interrupted, and it resumes with the same new secret.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use super::probe_login;
 use super::rotation::NewSecretSource;
@@ -41,8 +40,6 @@ pub struct RotationInput<'a> {
     pub file: Option<PathBuf>,
     /// Where to back up the secrets file, if it needs a backup.
     pub backup: Option<PathBuf>,
-    /// How long to wait for the brokers to boot.
-    pub timeout: Duration,
 }
 
 /// Plans a rotation, or the rest of an interrupted one.
@@ -73,7 +70,6 @@ pub fn rotate(input: &RotationInput<'_>) -> Result<Plan, Failure> {
     Ok(Plan {
         summary,
         next_steps: vec![result.into(), text!["Next: ", next]],
-        timeout: input.timeout,
         ..Plan::new("credentials rotate", release, state, steps)
     })
 }
@@ -202,8 +198,9 @@ fn finish(input: &RotationInput<'_>) -> Step {
 }
 
 pub(super) fn start(input: &RotationInput<'_>) -> Result<Step, Failure> {
+    let limit = format_duration(input.release.profile.timeouts.boot);
     let step = Step {
-        detail: format!("with the new cookie, up to {}", format_duration(input.timeout)),
+        detail: format!("with the new cookie, up to {limit}"),
         ..start::start(input.state)?
     };
     Ok(step.wait(Condition::AllReady).done(start::brokers_ready(input.state.size())))

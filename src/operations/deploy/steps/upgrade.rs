@@ -63,7 +63,7 @@ pub(crate) fn enable_feature_flags(change: &ReleaseChange<'_>, is_changed: bool)
     }
 
     let target = &change.release.target;
-    let enable = kubectl::enable_feature_flag(target, "all", change.timeout);
+    let enable = kubectl::enable_feature_flag(target, "all", change.release.profile.timeouts.boot);
     let step =
         Step::changes(Verb::ENABLE, "all stable feature flags", "prevents a later downgrade");
 

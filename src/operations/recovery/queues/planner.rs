@@ -81,7 +81,6 @@ pub(crate) fn repair_queues(
     cluster: &ClusterQueues,
     health: &HealthReport,
     may_empty: bool,
-    timeout: Duration,
 ) -> Result<Option<Plan>, Failure> {
     let check = QueueCheck { may_empty, ..QueueCheck::new(release, state) };
     let repairs = check.repairs(cluster, health);
@@ -103,7 +102,7 @@ pub(crate) fn repair_queues(
     let mut steps = Vec::new();
     for ((repair, broker), subjects) in repairs {
         let pod = pod_of(broker);
-        let task = subjects.task(repair, broker, &release.target, timeout);
+        let task = subjects.task(repair, broker, &release.target, release.profile.timeouts.boot);
         let mut step = describe_repair(repair, &pod).action(task);
         if repair.empties() || !subjects.losses.is_empty() {
             step = step.loses(subjects.announced_losses(&pod));
@@ -134,7 +133,6 @@ pub(crate) fn repair_queues(
         summary: "Recovery: repair the queues".to_owned(),
         warnings,
         next_steps: vec![format!("All queues on {name} are running.").into()],
-        timeout,
         ..Plan::new("recover", release, state, steps)
     }))
 }
