@@ -34,7 +34,6 @@ Examples:
   mqctl completions fish > ~/.config/fish/completions/mqctl.fish")]
 pub struct CompletionsArgs {
     /// Shell to generate the script for
-    #[arg(value_name = "SHELL")]
     pub shell: Shell,
 }
 

@@ -11,7 +11,6 @@ use serde::Serialize;
 use crate::app;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::ui::document::Document;
 use crate::ui::output;
 
 /// Print or install the man pages
@@ -25,7 +24,6 @@ Examples:
   mqctl man ~/.local/share/man/man1     install a page for each command")]
 pub struct ManArgs {
     /// Directory to write to, created if needed (default: print the main page)
-    #[arg(value_name = "DIR")]
     pub dir: Option<PathBuf>,
 }
 
@@ -37,8 +35,6 @@ pub(super) struct Manual<'a> {
     written: bool,
     pages: Vec<String>,
 }
-
-impl Document for Manual<'_> {}
 
 pub(crate) fn run(args: &ManArgs, context: &Context) -> Result<ExitCode> {
     let Some(dir) = &args.dir else {
@@ -54,17 +50,10 @@ pub(crate) fn run(args: &ManArgs, context: &Context) -> Result<ExitCode> {
     }
 
     let names: Vec<String> = pages.iter().map(Man::get_filename).collect();
-    if context.json() {
-        output::print_json(Manual { path: dir, written: is_written, pages: names });
-    } else {
-        let verb = if is_written { "Wrote" } else { "Would write" };
-        output::print_result(format!(
-            "{verb} {} man pages to {}: {}",
-            names.len(),
-            dir.display(),
-            names.join(", ")
-        ));
-    }
+    let verb = if is_written { "Wrote" } else { "Would write" };
+    let line =
+        format!("{verb} {} man pages to {}: {}", names.len(), dir.display(), names.join(", "));
+    context.print_result(|| Manual { path: dir, written: is_written, pages: names }, || line);
     Ok(ExitCode::Success)
 }
 

@@ -10,7 +10,6 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{self, Profile};
-use crate::ui::document::Document;
 use crate::ui::output;
 
 /// Show a chart's options and their defaults
@@ -44,8 +43,6 @@ pub(crate) struct ChartValues {
     version: Option<String>,
     values_yaml: String,
 }
-
-impl Document for ChartValues {}
 
 pub(crate) fn run(args: &InspectArgs, context: &Context) -> Result<ExitCode> {
     let has_profile = args.name.is_some()

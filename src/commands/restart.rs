@@ -28,7 +28,6 @@ Examples:
   mqctl restart prodmq --yes     for scheduled jobs")]
 pub struct RestartArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }
 

@@ -21,7 +21,6 @@ Examples:
   mqctl start prodmq --yes --timeout 15m     for scheduled jobs")]
 pub struct StartArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }
 

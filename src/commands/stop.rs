@@ -24,7 +24,6 @@ Examples:
   mqctl stop prodmq --yes     for scheduled jobs")]
 pub struct StopArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }
 

@@ -10,7 +10,6 @@ use crate::error::exit_code::ExitCode;
 use crate::helm;
 use crate::kube::{kubectl, version};
 use crate::system::process::{CommandOutput, Program};
-use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Table;
 
@@ -25,8 +24,6 @@ pub struct VersionArgs {}
 pub(crate) struct VersionDocument {
     versions: Versions,
 }
-
-impl Document for VersionDocument {}
 
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

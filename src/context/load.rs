@@ -45,6 +45,11 @@ impl Context {
         self.load_parsed(profile)
     }
 
+    /// Reads charts without ever prompting.
+    pub(crate) fn chart_lookup(&self, policy: LookupPolicy) -> ChartLookup<'_> {
+        ChartLookup { tools: &self.tools, interactivity: Interactivity::NonInteractive, policy }
+    }
+
     /// Makes this the command's profile, whether or not it exists on disk.
     pub(crate) fn load_parsed(&self, profile: Profile) -> Result<Release> {
         process::remove_from_env(secret_variables::in_credentials(&profile.credentials));

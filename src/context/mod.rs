@@ -19,6 +19,8 @@ use crate::kube::tools::Tools;
 use crate::profile::known_cluster::KnownCluster;
 use crate::system::process::{CommandRunner, HELM_OVERRIDES, Program};
 use crate::system::{input_file, machine};
+use crate::ui::document::Document;
+use crate::ui::page::Page;
 use crate::ui::prompt::{self, Interactivity};
 use crate::ui::screen::Stream;
 use crate::ui::{output, spinner};
@@ -166,6 +168,19 @@ impl Context {
 
     pub(crate) fn json(&self) -> bool {
         self.globals.output != output::Format::Text
+    }
+
+    /// Prints the command's result in the format that the user asked for.
+    pub(crate) fn print_result<D: Document, P: Into<Page>>(
+        &self,
+        document: impl FnOnce() -> D,
+        page: impl FnOnce() -> P,
+    ) {
+        if self.json() {
+            output::print_json(document());
+        } else {
+            output::print_result(page());
+        }
     }
 
     /// Checks that kubectl, Helm and a kubeconfig are available.

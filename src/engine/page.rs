@@ -21,7 +21,6 @@ use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
 use crate::live::journal::RecordedChange;
 use crate::text::{Style, Text, text};
-use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 
 /// A longer step title doesn't push the details of the other steps to the right.
@@ -58,8 +57,6 @@ pub struct PlanDocument<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     compatibility: Option<&'a Compatibility>,
 }
-
-impl Document for PlanDocument<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 struct PlannedStep<'a> {

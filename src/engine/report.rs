@@ -16,7 +16,6 @@ use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
 use crate::text::{Text, text};
-use crate::ui::document::Document;
 use crate::ui::page::Page;
 
 #[derive(Default)]
@@ -82,8 +81,6 @@ pub(crate) struct ReportDocument<'a> {
     #[schemars(skip)]
     sections: BTreeMap<&'static str, Value>,
 }
-
-impl Document for ReportDocument<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 struct FailedStep<'a> {

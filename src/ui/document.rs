@@ -10,13 +10,11 @@ use serde_json::{Value, json};
 
 const API_VERSION: &str = "mqctl/v1";
 
-/// A machine-readable result. Add new ones to the list in `app::output_schema`.
-pub trait Document: Serialize + JsonSchema {
-    /// The type name, unless `#[serde(rename)]` overrides it.
-    fn kind() -> Cow<'static, str> {
-        Self::schema_name()
-    }
-}
+/// A machine-readable result. Add new ones to the list in `app::output_schema`. Its `kind` is the
+/// type's name, unless `#[serde(rename)]` overrides it.
+pub trait Document: Serialize + JsonSchema {}
+
+impl<D: Serialize + JsonSchema> Document for D {}
 
 /// A document with its `apiVersion` and `kind`.
 #[derive(Serialize)]
@@ -35,7 +33,7 @@ impl<D: Document> JsonSchema for Envelope<D> {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let mut schema = D::json_schema(generator);
-        for (key, value) in [("apiVersion", API_VERSION), ("kind", &D::kind())] {
+        for (key, value) in [("apiVersion", API_VERSION), ("kind", &D::schema_name())] {
             if let Some(properties) = schema.get_mut("properties") {
                 properties[key] = json!({"const": value});
             }
@@ -54,7 +52,7 @@ pub struct Json(Value);
 
 impl<D: Document> From<D> for Json {
     fn from(document: D) -> Self {
-        Self(json!(Envelope { api_version: API_VERSION, kind: D::kind(), document }))
+        Self(json!(Envelope { api_version: API_VERSION, kind: D::schema_name(), document }))
     }
 }
 

@@ -15,7 +15,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::document::{Document, Json};
+use super::document::Json;
 use super::page::Page;
 use super::screen::Stream;
 use super::{layout, spinner};
@@ -50,8 +50,6 @@ pub(crate) struct ErrorDocument {
     message: String,
     hints: Vec<Text>,
 }
-
-impl Document for ErrorDocument {}
 
 pub(crate) fn set_format(format: Format) {
     FORMAT.get_or_init(|| format);

@@ -37,7 +37,6 @@ Examples:
   mqctl abandon prodmq               show the plan and ask")]
 pub struct AbandonArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }
 

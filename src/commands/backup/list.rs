@@ -16,7 +16,6 @@ use crate::system::timestamp::Timestamp;
 use crate::text::mqctl;
 use crate::text::numbers::format_number;
 use crate::text::plurals::count;
-use crate::ui::document::Document;
 use crate::ui::output::{self, format_bytes};
 use crate::ui::page::{Page, Table};
 
@@ -39,8 +38,6 @@ pub(crate) struct BackupList {
     repository: String,
     backups: Vec<Summary>,
 }
-
-impl Document for BackupList {}
 
 #[derive(Serialize, JsonSchema)]
 struct Summary {

@@ -51,7 +51,6 @@ pub enum BackupCommand {
 #[derive(Debug, Args)]
 pub struct RepositoryArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Directory or restic repository to use (default: `backup.repository`)
     #[arg(long, value_name = "LOCATION")]

@@ -34,7 +34,6 @@ pub struct VerifyArgs {
     #[command(flatten)]
     pub place: RepositoryArgs,
     /// Backup to verify (default: the newest)
-    #[arg(value_name = "BACKUP")]
     pub backup: Option<String>,
 }
 

@@ -40,7 +40,6 @@ Examples:
   mqctl clients close prodmq --user report           disconnect one user")]
 pub struct CloseArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Match connections from this pod (repeatable; default: all)
     #[arg(long, value_name = "[NAMESPACE/]POD", group = "clients")]

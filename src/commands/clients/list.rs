@@ -25,7 +25,6 @@ use crate::rabbitmq::traffic::{Client, ClientId, Counter, Part, QueueSelection, 
 use crate::system::timestamp::Timestamp;
 use crate::text::numbers::{format_number, format_rate};
 use crate::text::plurals::{count, named};
-use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
@@ -46,7 +45,6 @@ Examples:
   mqctl clients list prodmq --pods     one row per pod")]
 pub struct ClientsListArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Show one row per pod
     #[arg(long)]
@@ -72,11 +70,8 @@ pub(super) fn run(args: &ClientsListArgs, context: &Context) -> Result<ExitCode>
                 Addresses::of_clients(&context.tools, scan, &applications.traffic);
         }
 
-        let frame = if context.json() {
-            Frame::Json(document(args, release, &applications).into())
-        } else {
-            Frame::Page(page(args, release, &applications))
-        };
+        let document = || document(args, release, &applications);
+        let frame = Frame::new(context, document, || page(args, release, &applications));
         Ok((frame, applications.exit_code()))
     })
 }
@@ -119,8 +114,6 @@ pub(crate) struct ClientList<'a> {
     clients: Vec<ListedClient<'a>>,
     failed_reads: &'a [FailedRead],
 }
-
-impl Document for ClientList<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

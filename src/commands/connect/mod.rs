@@ -28,7 +28,6 @@ use crate::system::clock::interruptible_sleep;
 use crate::system::process;
 use crate::system::secret::{Secret, SecretKind};
 use crate::text::mqctl;
-use crate::ui::document::Document;
 use crate::ui::{output, spinner};
 use endpoint::{ClientLogin, Endpoint, url_variable};
 use forward::Forwarder;
@@ -55,7 +54,6 @@ Examples:
   mqctl connect prodmq -- ./client            run a client")]
 pub struct ConnectArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Log in as this user from `users` instead of the administrator
     #[arg(long, value_name = "USER")]
@@ -267,8 +265,6 @@ pub(crate) struct ConnectionDocument<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     ca_file: Option<String>,
 }
-
-impl Document for ConnectionDocument<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 struct ForwardedPort {

@@ -18,7 +18,6 @@ use crate::operations::credentials::certificate::Certificates;
 use crate::profile::{Profile, Release};
 use crate::system::secret::{Fingerprint, SecretKind, SecretStore};
 use crate::text::{mqctl, text};
-use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
@@ -87,8 +86,6 @@ pub(crate) struct CredentialsDocument<'a> {
     tls: Option<&'a Certificates<'a>>,
 }
 
-impl Document for CredentialsDocument<'_> {}
-
 /// The result of `credentials show` with `--user` or `--ca`.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct ClientCredential<'a> {
@@ -96,8 +93,6 @@ pub(crate) struct ClientCredential<'a> {
     /// The password, or the CA certificate in PEM format.
     credential: &'a str,
 }
-
-impl Document for ClientCredential<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -18,7 +18,6 @@ use crate::live::refusals::require_ready_pod;
 use crate::live::{Live, discovery};
 use crate::operations::definitions::backup;
 use crate::text::{mqctl, shell};
-use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
 
@@ -36,7 +35,6 @@ use crate::ui::page::Page;
   mqctl definitions diff old.json new.json             two files")]
 pub struct DiffArgs {
     /// Profile or release name, or the first of two files
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// The second of two files
     #[arg(value_name = "FILE", conflicts_with = "file")]
@@ -56,21 +54,14 @@ pub(crate) struct DiffDocument {
     changes: Vec<Change>,
 }
 
-impl Document for DiffDocument {}
-
 pub(crate) fn run(args: &DiffArgs, context: &Context) -> Result<ExitCode> {
     let comparison = match (&args.name, &args.second) {
         (Some(old), Some(new)) => compare_files(Path::new(old), new)?,
         _ => compare_brokers(args, context)?,
     };
 
-    let is_same = comparison.changes.is_empty();
-    if context.json() {
-        output::print_json(comparison);
-    } else {
-        output::print_result(comparison.page());
-    }
-    Ok(if is_same { ExitCode::Success } else { ExitCode::ChangesFound })
+    context.print_result(|| &comparison, || comparison.page());
+    Ok(if comparison.changes.is_empty() { ExitCode::Success } else { ExitCode::ChangesFound })
 }
 
 fn compare_files(old: &Path, new: &Path) -> Result<DiffDocument> {

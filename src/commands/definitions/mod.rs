@@ -30,7 +30,6 @@ use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, QueueState};
 use crate::text::Text;
 use crate::text::plurals::named;
-use crate::ui::document::Document;
 use crate::ui::output;
 use diff::DiffArgs;
 
@@ -68,7 +67,6 @@ pub enum DefinitionsCommand {
   mqctl definitions export prodmq --file -               write to stdout")]
 pub struct DefinitionsExportArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// File to write, or - for stdout (default: a new file under --backup-dir)
     #[arg(short, long, value_name = "PATH")]
@@ -87,7 +85,6 @@ pub struct DefinitionsExportArgs {
   mqctl definitions import prodmq backup.json     show the plan and ask")]
 pub struct ImportArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// File to import, exported by mqctl or RabbitMQ
     #[arg(value_name = "FILE", required_unless_present = "file")]
@@ -107,7 +104,6 @@ pub struct ImportArgs {
   mqctl definitions sync prodmq --prune --dry-run     show what would be deleted")]
 pub struct SyncArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Delete definitions that aren't in the file
     ///
@@ -138,8 +134,6 @@ pub(crate) struct DefinitionsExport<'a> {
     /// Why the file may be incomplete.
     warning: Option<String>,
 }
-
-impl Document for DefinitionsExport<'_> {}
 
 fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
@@ -181,18 +175,10 @@ fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
 
     let file = file.display().to_string();
     let summary = definitions.summary();
-    if context.json() {
-        output::print_json(DefinitionsExport {
-            target,
-            file,
-            summary,
-            written: is_written,
-            warning,
-        });
-    } else {
-        let saved = if is_written { "Saved" } else { "Would save" };
-        output::print_result(format!("{saved} {file}: {summary}"));
-    }
+    let saved = if is_written { "Saved" } else { "Would save" };
+    let line = format!("{saved} {file}: {summary}");
+    let document = DefinitionsExport { target, file, summary, written: is_written, warning };
+    context.print_result(|| document, || line);
     Ok(ExitCode::Success)
 }
 

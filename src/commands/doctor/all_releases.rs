@@ -4,7 +4,7 @@ use anyhow::Result;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::page::{CodeFilter, Diagnosis, Findings};
+use super::page::{CodeFilter, Diagnosis};
 use super::{DoctorArgs, exit_code};
 use crate::context::Context;
 use crate::diagnosis::doctor::collect::{DoctorInput, examine};
@@ -14,7 +14,7 @@ use crate::live::credentials;
 use crate::live::discovery::{self, Workload};
 use crate::live::failed_read::{self, FailedRead, Read};
 use crate::text::plurals::count;
-use crate::ui::document::{Document, Envelope, Json};
+use crate::ui::document::Json;
 use crate::ui::output;
 
 /// The command exits with the first of these codes that applies to any release.
@@ -29,8 +29,6 @@ pub(crate) struct FindingsList<'a> {
     releases: Vec<Json>,
     failed_reads: &'a [FailedRead],
 }
-
-impl Document for FindingsList<'_> {}
 
 /// Diagnoses every release, and keeps going if one of them can't be read.
 pub(super) fn run(args: &DoctorArgs, context: &Context, filter: &CodeFilter) -> Result<ExitCode> {

@@ -60,7 +60,6 @@ Examples:
   mqctl doctor -o json | jq .findings         print the findings as JSON")]
 pub struct DoctorArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Diagnose every RabbitMQ release in the cluster, using its live objects
     #[arg(short = 'A', long, conflicts_with_all = ["name", "wait"])]
@@ -172,11 +171,7 @@ fn examine_cluster(
 }
 
 fn print(context: &Context, diagnosis: &Diagnosis<'_>) {
-    if context.json() {
-        output::print_json(diagnosis.document());
-    } else {
-        output::print_result(diagnosis.page());
-    }
+    context.print_result(|| diagnosis.document(), || diagnosis.page());
 
     if context.variable("GITHUB_ACTIONS").is_some_and(|value| value == "true") {
         for annotation in diagnosis.annotations() {

@@ -29,7 +29,6 @@ use crate::text::plurals::count;
 use crate::text::plurals::named;
 use crate::text::printable::one_line;
 use crate::text::{Style, Text, mqctl, text};
-use crate::ui::document::Document;
 use crate::ui::page::Page;
 
 /// The finding codes that the user selected. If both lists are empty, all findings are shown.
@@ -89,8 +88,6 @@ pub(crate) struct Findings<'a> {
     nodes: Vec<ExaminedBroker<'a>>,
     last_change: Option<&'a LastChange>,
 }
-
-impl Document for Findings<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 struct ExaminedBroker<'a> {

@@ -15,7 +15,6 @@ use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::text::{Command, Style, command_name, mqctl};
-use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 use crate::ui::screen::Stream;
@@ -114,8 +113,6 @@ pub(crate) struct CodePage {
     sections: PageSections,
 }
 
-impl Document for CodePage {}
-
 #[derive(Serialize, JsonSchema)]
 struct PageSections {
     meaning: String,
@@ -145,8 +142,6 @@ pub(crate) struct Codes<'a> {
     /// Suggested commands related to the search terms.
     next: &'a [Command],
 }
-
-impl Document for Codes<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 struct CodeTitle {

@@ -22,8 +22,6 @@ use crate::system::character_codes;
 use crate::system::pattern::pattern;
 use crate::system::secret::detector::contains_secret;
 use crate::text::{Style, mqctl};
-use crate::ui::document::Document;
-use crate::ui::output;
 use crate::ui::page::Page;
 
 /// The maximum number of bytes to read from standard input.
@@ -81,8 +79,6 @@ pub(crate) struct Explanation {
     /// The most informative line, if the cause isn't in the catalog.
     unknown: Option<String>,
 }
-
-impl Document for Explanation {}
 
 #[derive(Serialize, JsonSchema)]
 struct KnownFailure {
@@ -163,11 +159,7 @@ impl Explanation {
     /// Returns exit code 1 if nothing was recognized.
     pub(super) fn print(self, context: &Context) -> ExitCode {
         let exit_code = if self.is_empty() { ExitCode::Failed } else { ExitCode::Success };
-        if context.json() {
-            output::print_json(self);
-        } else {
-            output::print_result(self.page());
-        }
+        context.print_result(|| &self, || self.page());
         exit_code
     }
 

@@ -8,7 +8,6 @@ use serde::Serialize;
 
 use crate::chart::{self, BUILTIN_VERSION, EmbeddedChart};
 use crate::context::Context;
-use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
 
@@ -22,8 +21,6 @@ pub(crate) struct ChartExport<'a> {
     digest: String,
     files: Vec<&'static Path>,
 }
-
-impl Document for ChartExport<'_> {}
 
 pub(super) fn run(chart: EmbeddedChart, dir: &Path, context: &Context) -> Result<()> {
     chart::require_empty(dir)?;

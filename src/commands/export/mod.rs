@@ -26,7 +26,6 @@ use crate::live::state::volume_settings::{self, INITIAL_QUEUE_TYPE};
 use crate::profile::{self, Release};
 use crate::system::process::Program;
 use crate::text::mqctl;
-use crate::ui::document::Document;
 use crate::ui::output;
 use rendering::Rendering;
 
@@ -211,8 +210,6 @@ pub(crate) struct ExportDocument<'a> {
     content: String,
     notes: Vec<Note>,
 }
-
-impl Document for ExportDocument<'_> {}
 
 fn print(
     context: &Context,

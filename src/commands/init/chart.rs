@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use super::draft_with;
 use crate::chart::families::BUILTIN;
-use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::chart::lookup::LookupPolicy;
 use crate::chart::{
     ChartFamily, ChartLocation, ChartMetadata, ChartRef, ChartRequest, EmbeddedChart, LookupError,
 };
@@ -16,7 +16,6 @@ use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::{Image, Profile, Release, relative_to_profile};
 use crate::rabbitmq::versions::{OLDEST_TESTED, Series};
 use crate::system::process::Program;
-use crate::ui::prompt::Interactivity;
 
 /// Replaces a default tag that is too old for mqctl. The charts that have one only work with 3.x.
 pub(super) const BITNAMI_TAG: &str = "3.10.25";
@@ -139,11 +138,7 @@ fn read_metadata(
     version: Option<&str>,
     context: &Context,
 ) -> Result<ChartMetadata> {
-    let helm = ChartLookup {
-        tools: &context.tools,
-        interactivity: Interactivity::NonInteractive,
-        policy: LookupPolicy::Always,
-    };
+    let helm = context.chart_lookup(LookupPolicy::Always);
     let may_be_too_old = version.is_some() && location.tested_version().is_some();
 
     // The latest version of a public chart may be one that mqctl doesn't know yet.

@@ -68,7 +68,6 @@ Examples:
   mqctl init prodmq --chart bitnami/rabbitmq -f values.yaml --set replicaCount=3")]
 pub struct InitArgs {
     /// Profile name (writes profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Set the number of brokers, 1 to 9 and preferably odd (default: 3)
     #[arg(long, value_name = "COUNT", help_heading = "Profile")]

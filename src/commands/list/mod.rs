@@ -19,7 +19,6 @@ use crate::live::failed_read::{self, FailedRead};
 use crate::profile::{self, draft};
 use crate::system::process::Program;
 use crate::text::{Style, mqctl, text};
-use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 use entry::{ListedRelease, LocalProfile, State};
 use listed::KINDS;
@@ -167,8 +166,6 @@ pub(crate) struct ReleaseList<'a> {
     #[serde(rename = "failedReads")]
     failed: Vec<FailedRead>,
 }
-
-impl Document for ReleaseList<'_> {}
 
 fn context_only<S: Serializer>(target: &Target, serializer: S) -> Result<S::Ok, S::Error> {
     target.context.serialize(serializer)

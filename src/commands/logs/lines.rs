@@ -8,7 +8,7 @@ use crate::rabbitmq::log::trusted::OwnLines;
 use crate::rabbitmq::{self, BootPhase};
 use crate::system::character_codes;
 use crate::system::secret::SecretStore;
-use crate::ui::document::{Document, Json};
+use crate::ui::document::Json;
 
 /// An unterminated list is printed as is once it reaches this many bytes.
 const MAX_LIST_LEN: usize = 1 << 16;
@@ -102,8 +102,6 @@ pub(crate) struct LogLine<'a> {
     line: String,
 }
 
-impl Document for LogLine<'_> {}
-
 /// Printed by `logs` when a broker enters a new boot phase.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename = "BootPhase")]
@@ -111,8 +109,6 @@ pub(crate) struct PhaseChange<'a> {
     pod: &'a str,
     phase: String,
 }
-
-impl Document for PhaseChange<'_> {}
 
 /// Which lines are shown, and how.
 pub struct LogFilter {

@@ -43,7 +43,6 @@ Examples:
   mqctl logs prodmq --level error -o json     print errors as JSON")]
 pub struct LogsArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Stream new lines until you press Ctrl-C
     #[arg(short, long)]

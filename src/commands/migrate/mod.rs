@@ -67,7 +67,6 @@ pub struct MigrateArgs {
     ///
     /// A release without a profile is always migrated side by side, using the settings of its live
     /// objects.
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Move to this chart; not needed to resume a migration
     #[arg(long = "chart", value_name = "CHART", value_parser = ["builtin", "operator"])]

@@ -9,11 +9,12 @@ use serde_json::Value;
 use super::translate::{Translation, translate};
 use super::{MigrateArgs, SourceRelease, queues, without_profile};
 use crate::chart::ChartRequest;
+use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::live::state::volume_settings::INITIAL_QUEUE_TYPE;
-use crate::operations::migration::new_profile::{chart_lookup, load_existing, profile_path};
+use crate::operations::migration::new_profile::{load_existing, profile_path};
 use crate::profile::discovered::next_release_name;
 use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
 use crate::profile::helm::chart_change;
@@ -196,7 +197,7 @@ fn draft_profile(
         answers = answers.with(InitField::Class, class);
     }
 
-    let lookup = chart_lookup(context);
+    let lookup = context.chart_lookup(LookupPolicy::Always);
     let chart = args.to_chart.as_deref().unwrap_or_default();
     let release = ImportedRelease {
         release: name.to_owned(),

@@ -8,7 +8,7 @@ use crate::context::{Context, can_redraw};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
 use crate::system::clock::interruptible_sleep;
-use crate::ui::document::Json;
+use crate::ui::document::{Document, Json};
 use crate::ui::output;
 use crate::ui::page::Page;
 use crate::ui::screen::{self, Stream};
@@ -62,6 +62,15 @@ pub(crate) fn watch(context: &Context, read: &dyn Fn() -> Result<Frame>) -> Resu
 }
 
 impl Frame {
+    /// The frame in the format that the user asked for.
+    pub(crate) fn new<D: Document>(
+        context: &Context,
+        document: impl FnOnce() -> D,
+        page: impl FnOnce() -> Page,
+    ) -> Self {
+        if context.json() { Self::Json(document().into()) } else { Self::Page(page()) }
+    }
+
     /// Returns false if the reader has closed the pipe.
     pub(crate) fn print(&self) -> bool {
         match self {

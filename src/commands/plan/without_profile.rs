@@ -17,7 +17,6 @@ use crate::profile::Release;
 use crate::rabbitmq::versions::{self, Series};
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl, text};
-use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
 
@@ -28,8 +27,6 @@ pub(crate) struct UpgradeCheck<'a> {
     target: &'a Target,
     compatibility: &'a Compatibility,
 }
-
-impl Document for UpgradeCheck<'_> {}
 
 /// Returns `ChangesFound` if `to` is a newer series than the one running.
 pub(super) fn run(context: &Context, name: Option<&str>, to: &str) -> Result<ExitCode> {

@@ -22,7 +22,6 @@ use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{QueueSelection, QueueTraffic, TrafficQuery};
 use crate::text::numbers::{format_number, format_rate};
 use crate::text::plurals::count;
-use crate::ui::document::Document;
 use crate::ui::output::{format_age, format_bytes};
 use crate::ui::page::{Page, Table};
 
@@ -43,7 +42,6 @@ Examples:
   mqctl queues list prodmq --watch     watch queue depths over time")]
 pub struct QueuesListArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Include idle queues (implied by -o json)
     #[arg(long)]
@@ -124,8 +122,6 @@ pub(crate) struct QueueList<'a> {
     queues: Vec<QueueSummary<'a>>,
     failed_reads: &'a [FailedRead],
 }
-
-impl Document for QueueList<'_> {}
 
 pub(super) fn run(args: &QueuesListArgs, context: &Context) -> Result<ExitCode> {
     // A script would assume that a queue missing from the JSON doesn't exist.

@@ -26,7 +26,6 @@ use crate::rabbitmq::traffic::{Count, Flow, Part, QueueSelection, QueueTraffic, 
 use crate::text::mqctl;
 use crate::text::numbers::{format_number, format_rate};
 use crate::text::plurals::count;
-use crate::ui::document::Document;
 use crate::ui::output::{format_age, format_bytes};
 use crate::ui::page::{Page, Table};
 
@@ -79,8 +78,6 @@ pub(crate) struct QueueDocument<'a> {
     failed_reads: &'a [FailedRead],
 }
 
-impl Document for QueueDocument<'_> {}
-
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct QueueBinding<'a> {
@@ -115,11 +112,7 @@ pub(super) fn run(args: &QueuesShowArgs, context: &Context) -> Result<ExitCode> 
 
         let queue = &applications.traffic.queues[&id];
         let report = QueueReport { release, applications, queue, sampling: &args.sampling };
-        let frame = if context.json() {
-            Frame::Json(report.document().into())
-        } else {
-            Frame::Page(report.page())
-        };
+        let frame = Frame::new(context, || report.document(), || report.page());
         Ok((frame, applications.exit_code()))
     })
 }

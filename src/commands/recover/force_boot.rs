@@ -47,7 +47,6 @@ const RESTART_SECONDS: u32 = 90;
   mqctl force-boot prodmq --broker 2 --method file        restart the container")]
 pub struct ForceBootArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Keep this broker's data (default: the one that stopped last)
     #[arg(long, value_name = "POD")]

@@ -15,7 +15,6 @@ use crate::kube::target::Target;
 use crate::live::failed_read::FailedRead;
 use crate::live::journal::recovery::{Strategy, StrategyDetails};
 use crate::system::timestamp::Timestamp;
-use crate::ui::document::Document;
 
 /// What `recover` read from the brokers, and what it concluded.
 #[derive(Serialize, JsonSchema)]
@@ -38,8 +37,6 @@ pub(crate) struct EvidenceDocument<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) strategies: Option<Vec<EvaluatedStrategy<'a>>>,
 }
-
-impl Document for EvidenceDocument<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

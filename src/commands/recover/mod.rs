@@ -54,7 +54,6 @@ pub mod queues;
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct RecoverArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Use this strategy instead of prompting for one
     #[arg(long, value_enum, value_name = "STRATEGY")]
@@ -244,11 +243,7 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
 /// Prints the verdict when there is no recovery to run.
 fn print_verdict(context: &Context, outage: &Outage) -> ExitCode {
     let report = EvidenceReport::new(outage);
-    if context.json() {
-        output::print_json(report.document());
-    } else {
-        output::print_result(report.page());
-    }
+    context.print_result(|| report.document(), || report.page());
     report.verdict().outcome(ExitCode::Failed)
 }
 

@@ -22,7 +22,6 @@ use crate::rabbitmq::queue_report::QueueSize;
 use crate::rabbitmq::queues::QueueState;
 use crate::rabbitmq::traffic::Activity;
 use crate::text::Command;
-use crate::ui::document::Document;
 
 /// The result of `status`.
 #[derive(Serialize, JsonSchema)]
@@ -62,8 +61,6 @@ pub(crate) struct StatusDocument<'a> {
     /// unreadable.
     history: Option<Vec<PastCommand<'a>>>,
 }
-
-impl Document for StatusDocument<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 struct StatusWarning<'a> {

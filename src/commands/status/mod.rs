@@ -44,7 +44,6 @@ Examples:
   mqctl status prodmq -o json | jq .verdict     print the verdict only")]
 pub struct StatusArgs {
     /// Profile or release name
-    #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Keep refreshing until you press Ctrl-C
     #[arg(short, long)]
@@ -95,11 +94,7 @@ fn fetch_report<'a>(
 }
 
 fn frame(context: &Context, report: &StatusReport<'_>) -> Frame {
-    if context.json() {
-        Frame::Json(report.document().into())
-    } else {
-        Frame::Page(report.page(context))
-    }
+    Frame::new(context, || report.document(), || report.page(context))
 }
 
 /// Suggests a command if the error doesn't already. Errors with a code point to `mqctl explain`.

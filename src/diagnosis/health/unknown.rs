@@ -8,7 +8,6 @@ use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::live::failed_read::{FailedRead, Read};
-use crate::ui::document::Document;
 use crate::ui::output;
 
 const FAILED_READS: [ErrorKind; 4] =
@@ -23,8 +22,6 @@ pub(crate) struct Unreadable<'a> {
     healthy: bool,
     failed_reads: Vec<FailedRead>,
 }
-
-impl Document for Unreadable<'_> {}
 
 /// Turns a failed read into the "unknown" verdict (exit 69), and prints it if the output format is
 /// JSON. Other errors, such as a missing kube context, pass through unchanged.

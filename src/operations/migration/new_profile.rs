@@ -5,11 +5,10 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
-use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{self, LoadError, Profile};
-use crate::ui::prompt::Interactivity;
 
 /// Returns the profile with the new name, if its file exists.
 pub(crate) fn load_existing(
@@ -18,7 +17,7 @@ pub(crate) fn load_existing(
     name: &str,
 ) -> Result<Option<Profile>> {
     let path = profile_path(context, old, name);
-    let lookup = chart_lookup(context);
+    let lookup = context.chart_lookup(LookupPolicy::Always);
     match profile::load_with(&path, &|request| lookup.metadata(request)) {
         Ok(profile) => Ok(Some(profile)),
         Err(LoadError::Unreadable(error)) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -37,12 +36,4 @@ pub(crate) fn profile_path(context: &Context, old: &Profile, name: &str) -> Path
 
     let search_path = context.search_path();
     profile::find(name, None, &search_path).unwrap_or_else(|_| search_path.working.join(file))
-}
-
-pub(crate) fn chart_lookup(context: &Context) -> ChartLookup<'_> {
-    ChartLookup {
-        tools: &context.tools,
-        interactivity: Interactivity::NonInteractive,
-        policy: LookupPolicy::Always,
-    }
 }

@@ -4,13 +4,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::chart::lookup::LookupPolicy;
 use crate::chart::{ChartLocation, ChartRequest};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile;
 use crate::profile::draft::ProfileDraft;
-use crate::ui::prompt::Interactivity;
 
 /// Parses a profile that hasn't been written to disk yet.
 pub(crate) fn parse(
@@ -19,8 +18,7 @@ pub(crate) fn parse(
     path: &Path,
     policy: LookupPolicy,
 ) -> Result<ProfileDraft> {
-    let helm =
-        ChartLookup { tools: &context.tools, interactivity: Interactivity::NonInteractive, policy };
+    let helm = context.chart_lookup(policy);
 
     let lookup = |request: &ChartRequest| {
         let mut request = request.clone();

@@ -51,7 +51,6 @@ pub struct RestoreArgs {
     #[command(flatten)]
     pub place: RepositoryArgs,
     /// Backup to restore (default: the newest)
-    #[arg(value_name = "BACKUP")]
     pub backup: Option<String>,
     /// Allow the backup's shovels and federation links to start
     #[arg(long)]

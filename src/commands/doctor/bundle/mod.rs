@@ -28,7 +28,6 @@ use crate::rabbitmq::log::mask::MASK;
 use crate::system::atomic_file::{self, Readers};
 use crate::system::input_file;
 use crate::text::text;
-use crate::ui::document::Document;
 use crate::ui::output;
 use archive::Files;
 use evidence::BundleEvidence;
@@ -62,8 +61,6 @@ pub(crate) struct BundleDocument<'a> {
     failed_reads: &'a [FailedRead],
     warnings: &'a [&'static str],
 }
-
-impl Document for BundleDocument<'_> {}
 
 pub(super) fn run(args: &DoctorArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;

@@ -9,7 +9,7 @@ use super::chart::NamedChart;
 use super::convert::comparison::ComparisonInput;
 use super::convert::to_profile::{Converter, ImportedProfile};
 use super::{InitArgs, may_replace, questions, value_checks};
-use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::chart::lookup::LookupPolicy;
 use crate::chart::{ChartRef, ChartRequest, LookupError};
 use crate::context::Context;
 use crate::error::code::ErrorCode;
@@ -29,7 +29,6 @@ use crate::profile::{Profile, Release};
 use crate::system::dns_names::ReleaseName;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
-use crate::ui::prompt::Interactivity;
 use helm_release::ReleaseSnapshot;
 use planner::TakeOverInput;
 
@@ -69,11 +68,7 @@ fn draft_profile(
     chart: &NamedChart,
     chart_secret: Option<&Candidate>,
 ) -> Result<ImportedProfile> {
-    let helm = ChartLookup {
-        tools: &context.tools,
-        interactivity: Interactivity::NonInteractive,
-        policy: LookupPolicy::Always,
-    };
+    let helm = context.chart_lookup(LookupPolicy::Always);
 
     // Hold on to Helm's error, which is more useful than the validation error it leads to.
     let helm_error = RefCell::new(None);

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::PlanArgs;
-use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::definitions::{CheckedDefinitions, DefinitionsFile};
 use crate::diagnosis::forecast::dead_values::{self, DeadValue};
@@ -20,10 +20,8 @@ use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::yaml::Diagnostic;
 use crate::system::{git, process, secrets_file, sops};
 use crate::text::Text;
-use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
-use crate::ui::prompt::Interactivity;
 use production::Gap;
 use rendering::RenderingCheck;
 
@@ -80,12 +78,7 @@ struct Problem {
 
 impl ProfileCheck {
     fn run(path: PathBuf, args: &PlanArgs, context: &Context) -> Result<Self> {
-        let tools = &context.tools;
-        let lookup = ChartLookup {
-            tools,
-            interactivity: Interactivity::NonInteractive,
-            policy: LookupPolicy::IfNeeded,
-        };
+        let lookup = context.chart_lookup(LookupPolicy::IfNeeded);
         process::remove_from_env(secret_variables::in_file(&path));
         let profile = profile::load_with(&path, &|request| lookup.metadata(request));
 
@@ -104,7 +97,7 @@ impl ProfileCheck {
         let secrets_path = real_path.as_ref().cloned().unwrap_or(secrets_path);
         let secrets = real_path.and_then(|path| secrets_file::read_file(&path));
         // An encrypted file is safe to commit.
-        let in_git = git::FileStatus::read(tools.run(&git::status(&secrets_path)))
+        let in_git = git::FileStatus::read(context.tools.run(&git::status(&secrets_path)))
             .filter(|_| !sops::is_encrypted(&secrets_path));
 
         let mut check = Self {
@@ -146,11 +139,7 @@ impl ProfileCheck {
             return Vec::new();
         }
 
-        let lookup = ChartLookup {
-            tools: &context.tools,
-            interactivity: Interactivity::NonInteractive,
-            policy: LookupPolicy::IfReachable,
-        };
+        let lookup = context.chart_lookup(LookupPolicy::IfReachable);
         match profile::load_with(&self.path, &|request| lookup.metadata(request)) {
             Ok(profile) => dead_values::find(&context.tools, &profile, secrets),
             Err(error) => vec![DeadValue::unchecked(&error.to_string())],
@@ -346,8 +335,6 @@ pub(crate) struct ProfileCheckDocument<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     production_gaps: Option<&'a [Gap]>,
 }
-
-impl Document for ProfileCheckDocument<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 struct DefinitionsFileCheck<'a> {

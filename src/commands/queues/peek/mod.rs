@@ -74,11 +74,7 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
     }
 
     let sample = PeekedMessages { release: &release, queue, messages };
-    if context.json() {
-        output::print_json(sample.document());
-    } else {
-        output::print_result(sample.page(args.full));
-    }
+    context.print_result(|| sample.document(), || sample.page(args.full));
     Ok(ExitCode::Success)
 }
 

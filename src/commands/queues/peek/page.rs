@@ -16,7 +16,6 @@ use crate::system::timestamp::Timestamp;
 use crate::text::plurals::count;
 use crate::text::printable::escaped;
 use crate::text::text;
-use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 
 /// How many bytes of each body the table shows.
@@ -40,8 +39,6 @@ pub(crate) struct MessagesDocument<'a> {
     dead_letters: Vec<DeadLetters<'a>>,
     messages: Vec<PeekedMessage<'a>>,
 }
-
-impl Document for MessagesDocument<'_> {}
 
 #[derive(Serialize, JsonSchema)]
 struct PeekedMessage<'a> {

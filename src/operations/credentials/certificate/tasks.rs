@@ -2,10 +2,8 @@
 //! keys only travel through pipes. `helm template` doesn't create a release, so they never end up
 //! in a release record.
 
-use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -27,7 +25,7 @@ use crate::live::observe::fetch_object;
 use crate::profile::Profile;
 use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::system::atomic_file::{self, Readers};
-use crate::system::process::{StdinPart, StdinSource};
+use crate::system::process::StdinPart;
 use crate::system::{secrets_file, yaml};
 
 const CHART: [(&str, &str); 2] = [
@@ -98,10 +96,10 @@ impl Task for CreateAuthority {
         let target = &run.plan.target;
 
         let manifest = match authority.read_copy()? {
-            Some(data) => WithPrivateKey(authority.manifest(target, &data)).into_stdin(),
-            None => render_secret(run, &authority.secret, json!({}))?.into_stdin(),
+            Some(data) => authority.manifest(target, &data),
+            None => render_secret(run, &authority.secret, json!({}))?,
         };
-        run.require(kubectl::create(target, Kind::Secret, manifest).command())?;
+        run.require(kubectl::create(target, Kind::Secret, with_private_key(&manifest)).command())?;
         Ok(())
     }
 }
@@ -132,7 +130,7 @@ impl Task for IssueCertificate {
         }
 
         let values = signing_values(&json!(data), &self.names);
-        let manifest = render_secret(run, &self.secret, values)?.into_stdin();
+        let manifest = with_private_key(&render_secret(run, &self.secret, values)?);
         run.require(
             kubectl::apply(target, &[Kind::Secret.named(&self.secret)], manifest).command(),
         )?;
@@ -221,7 +219,7 @@ fn fetch_secret(run: &Execution<'_>, name: &str) -> Result<SecretObject> {
 }
 
 /// Has Helm generate a key and certificate, and returns the manifest for their Secret.
-fn render_secret(run: &Execution<'_>, name: &str, mut values: Value) -> Result<WithPrivateKey> {
+fn render_secret(run: &Execution<'_>, name: &str, mut values: Value) -> Result<Zeroizing<String>> {
     let target = &run.plan.target;
 
     let dir = run.context.cache()?.join("certificate");
@@ -232,11 +230,11 @@ fn render_secret(run: &Execution<'_>, name: &str, mut values: Value) -> Result<W
 
     values["metadata"] = json!({"name": name, "labels": target.own_labels()});
     let mut render =
-        helm::template(target, &chart, WithPrivateKey(values.to_string().into()).into_stdin());
+        helm::template(target, &chart, with_private_key(&Zeroizing::new(values.to_string())));
     // Don't let stray files in the cache directory add objects.
     render.args.extend(["--show-only".to_owned(), "templates/secret.yaml".to_owned()]);
 
-    Ok(WithPrivateKey(run.require(&render)?.stdout))
+    Ok(run.require(&render)?.stdout)
 }
 
 fn signing_values(authority: &Value, names: &[String]) -> Value {
@@ -252,35 +250,13 @@ fn signing_values(authority: &Value, names: &[String]) -> Value {
 /// Returns the Secret data for a certificate from a new authority that nobody trusts.
 pub(crate) fn throwaway(run: &Execution<'_>, names: &[String]) -> Result<Value> {
     let render = |values| -> Result<Value> {
-        let WithPrivateKey(manifest) = render_secret(run, "throwaway", values)?;
+        let manifest = render_secret(run, "throwaway", values)?;
         Ok(yaml::parse_documents(&manifest).pop().unwrap_or_default()["data"].clone())
     };
     render(signing_values(&render(json!({}))?, names))
 }
 
 /// Standard input that `-vv` must not print.
-struct WithPrivateKey(Zeroizing<String>);
-
-impl WithPrivateKey {
-    fn into_stdin(self) -> Vec<StdinPart> {
-        vec![StdinPart::Source(Arc::new(self))]
-    }
-}
-
-impl StdinSource for WithPrivateKey {
-    fn read(&self) -> Result<Zeroizing<String>> {
-        Ok(self.0.clone())
-    }
-}
-
-impl fmt::Display for WithPrivateKey {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("certificate and private key")
-    }
-}
-
-impl fmt::Debug for WithPrivateKey {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, formatter)
-    }
+fn with_private_key(text: &str) -> Vec<StdinPart> {
+    vec![StdinPart::hidden("certificate and private key", text.to_owned())]
 }
