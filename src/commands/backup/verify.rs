@@ -9,8 +9,8 @@ use super::RepositoryArgs;
 use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
-use crate::live::state::ClusterState;
 use crate::operations::backup::attachments::Attachments;
+use crate::operations::backup::verify::plan;
 use crate::operations::backup::verify::{
     delete_namespace, fetch_pull_secrets, image, scratch, steps,
 };
@@ -42,12 +42,7 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
     context.require_kubectl()?;
 
     let release = Release { target: scratch::target(&live.target), ..live.clone() };
-    let plan_of = |steps| Plan {
-        lease: None,
-        fails_on_stuck_pods: true,
-        ..Plan::new("backup verify", &release, &ClusterState::default(), steps)
-    };
-    let clean_up = plan_of(vec![delete_namespace(&release)]);
+    let clean_up = plan(&release, vec![delete_namespace(&release)]);
 
     let repository = args.place.open(context, &live)?;
     let backup = Arc::new(repository.select(&live.target, args.backup.as_deref())?);
@@ -59,7 +54,7 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
         next_steps: vec![
             format!("Backup {} boots and contains the expected messages.", backup.entry.id).into(),
         ],
-        ..plan_of(steps(&release, &backup, pull_secrets, is_familiar))
+        ..plan(&release, steps(&release, &backup, pull_secrets, is_familiar))
     };
 
     let exit_code = context.run_plan(&plan)?;

@@ -12,7 +12,6 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::applications::Applications;
 use crate::live::observe::StateQuery;
-use crate::live::state::ClusterState;
 use crate::live::{Live, discovery};
 use crate::profile::Release;
 use crate::rabbitmq::connections;
@@ -56,7 +55,7 @@ pub(super) fn run(args: &CloseArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     context.require_tools_for(&release.target)?;
     let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
-    let release = state.release().clone();
+    let release = state.release();
 
     let query = TrafficQuery {
         window: Duration::ZERO,
@@ -64,9 +63,9 @@ pub(super) fn run(args: &CloseArgs, context: &Context) -> Result<ExitCode> {
         parts: &[Part::Connections, Part::Consumers, Part::Pending],
     };
     let make_plan = || {
-        let applications = Applications::fetch(context, &release, &query)?;
-        let clients = select(args, &release, &applications)?;
-        Ok(plan(&release, &state, &applications, &clients))
+        let applications = Applications::fetch(context, release, &query)?;
+        let clients = select(args, release, &applications)?;
+        Ok(plan(&state, &applications, &clients))
     };
     context.run_plan(PlanRun::from(&make_plan()?).rechecked_by(&make_plan))
 }
@@ -78,12 +77,8 @@ fn select<'a>(
 ) -> Result<Vec<&'a ClientId>, Failure> {
     let Applications { traffic, addresses, .. } = applications;
     let refusal = |message: String| {
-        Failure::before_changes(ErrorKind::Usage, message).hint(mqctl![
-            "clients",
-            "list",
-            release.profile.name,
-            "--pods"
-        ])
+        let list = mqctl!["clients", "list", release.profile.name, "--pods"];
+        Failure::before_changes(ErrorKind::Usage, message).hint(list)
     };
 
     let connected = traffic.clients.iter().filter(|(_, client)| client.connections > 0);
@@ -118,12 +113,8 @@ fn select<'a>(
     Ok(clients)
 }
 
-fn plan(
-    release: &Release,
-    state: &ClusterState,
-    applications: &Applications,
-    clients: &[&ClientId],
-) -> Plan {
+fn plan(state: &Live, applications: &Applications, clients: &[&ClientId]) -> Plan {
+    let release = state.release();
     let traffic = &applications.traffic;
     let connections = traffic.sum(clients, |client| client.connections);
 

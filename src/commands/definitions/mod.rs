@@ -22,7 +22,7 @@ use crate::live::observe::{StateQuery, require_permissions};
 use crate::live::refusals::require_ready_pod;
 use crate::live::state::{ClusterState, Unfinished};
 use crate::live::{Live, discovery};
-use crate::operations::definitions::import::{self, ImportInput};
+use crate::operations::definitions::import;
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::definitions::{backup, compare, profile_file, tasks};
 use crate::profile::default_queue_type::DefaultQueueType;
@@ -280,7 +280,6 @@ fn prepare_import(
 
     context.require_tools_for(&release.target)?;
     let (state, pod, exported) = fetch_when_ready(context, release)?;
-    let release = state.release();
     let diff = compare::compare(context, target, &pod, &checked.content, &exported)?;
 
     let pruning = match on_surplus {
@@ -301,8 +300,7 @@ fn prepare_import(
     let outcome =
         if diff.conflicts().is_empty() { ExitCode::Success } else { ExitCode::PartialFailure };
     let backup = backup::file(context, target)?;
-    let input = ImportInput { release, state: &state, pod: &pod, backup };
-    Ok((import::plan(&input, checked, diff, pruning)?, outcome))
+    Ok((import::plan(&state, &pod, backup, checked, diff, pruning)?, outcome))
 }
 
 fn report_surplus(file: &Definitions, exported: &DefinitionsDocument, profile: &Profile) {

@@ -4,7 +4,7 @@ use anyhow::Result;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::page::{CodeFilter, Diagnosis};
+use super::page::{CodeFilter, Diagnosis, Findings};
 use super::{DoctorArgs, exit_code};
 use crate::context::Context;
 use crate::diagnosis::doctor::collect::{DoctorInput, examine};
@@ -14,7 +14,7 @@ use crate::live::credentials;
 use crate::live::discovery::{self, Workload};
 use crate::live::failed_read::{self, FailedRead, Read};
 use crate::text::plurals::count;
-use crate::ui::document::Json;
+use crate::ui::document::{Envelope, Json};
 use crate::ui::output;
 
 /// The command exits with the first of these codes that applies to any release.

@@ -5,21 +5,18 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::live_queue::observe_to_change;
 use super::live_queue::{Candidates, LiveQueue};
 use super::selection::{QueueArgs, require_name};
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
-use crate::engine::{Danger, Loss, Plan, Step, Task, Verb, lease};
+use crate::engine::{Danger, Loss, Plan, Step, Task, Verb};
 use crate::error::exit_code::ExitCode;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::live::discovery;
-use crate::live::observe::StateQuery;
-use crate::live::observe::permissions::IMPORT_PERMISSIONS;
-use crate::live::state::ClusterState;
-use crate::profile::Release;
+use crate::live::Live;
 use crate::rabbitmq::broker::Call;
 use crate::rabbitmq::messages::{self, PurgeResult};
 use crate::text::plurals::count;
@@ -40,19 +37,14 @@ pub struct PurgeArgs {
 
 pub(super) fn run(args: &PurgeArgs, context: &Context) -> Result<ExitCode> {
     let QueueArgs { name, queue, vhost } = &args.queue;
-    let release = discovery::load(context, name.as_deref())?;
-    context.require_tools_for(&release.target)?;
-
-    let query = StateQuery::new(&release, &IMPORT_PERMISSIONS);
-    let state = lease::observe_when_free(context, &query)?;
-    let release = state.release().clone();
-    let candidates = Candidates::fetch(context, &release, &state, &[queue])?;
+    let live = observe_to_change(context, name.as_deref())?;
+    let candidates = Candidates::fetch(context, &live, &[queue])?;
     let queue = candidates.select(queue, vhost.as_deref())?;
 
-    context.run_plan(&plan(&release, &state, &queue))
+    context.run_plan(&plan(&live, &queue))
 }
 
-fn plan(release: &Release, state: &ClusterState, queue: &LiveQueue) -> Plan {
+fn plan(live: &Live, queue: &LiveQueue) -> Plan {
     let LiveQueue { name, depth, pod, .. } = queue;
     let ready = count(depth.ready, "ready message");
     let mut effects =
@@ -70,7 +62,7 @@ fn plan(release: &Release, state: &ClusterState, queue: &LiveQueue) -> Plan {
     Plan {
         summary: format!("Purge {name}"),
         no_change_message: format!("{name} has no ready messages").into(),
-        ..Plan::new("queues purge", release, state, steps)
+        ..Plan::new("queues purge", live.release(), live, steps)
     }
 }
 

@@ -1,7 +1,7 @@
 //! `mqctl force-boot NAME`
 
 use anyhow::Result;
-use clap::{Args, ValueEnum};
+use clap::Args;
 
 use super::show_evidence;
 use crate::context::Context;
@@ -52,29 +52,18 @@ pub struct ForceBootArgs {
     #[arg(long, value_name = "POD")]
     pub broker: Option<String>,
     /// How to force the boot
-    #[arg(long = "method", value_name = "METHOD", value_enum, default_value_t = MethodChoice::Live)]
-    pub method: MethodChoice,
+    #[arg(long = "method", value_name = "METHOD", value_enum, default_value_t = ForceBootMethod::Live)]
+    pub method: ForceBootMethod,
     /// Do not create helper pods to read or copy volumes
     #[arg(long)]
     pub no_helper_pods: bool,
 }
 
-/// How mqctl makes a broker load its own copy of the data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum MethodChoice {
-    /// Tell the waiting broker to continue, without a restart
-    Live,
-    /// Write a file to the volume and restart the container
-    File,
-    /// Add a command to the StatefulSet for one start
-    #[value(name = "statefulset")]
-    StatefulSet,
-    /// Use the chart's force boot value; may restart all brokers an extra time
-    Chart,
-}
-
 pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
-    let mut method = require_method(args, context)?;
+    let mut method = args.method;
+    if method == ForceBootMethod::Chart {
+        require_chart_value(args, context)?;
+    }
 
     let query = OutageQuery {
         name: args.name.as_deref(),
@@ -172,26 +161,11 @@ fn require_not_served(
         .hint(recover.comment("leads back to full redundancy")))
 }
 
-/// Returns the requested method, if the chart supports it.
-fn require_method(args: &ForceBootArgs, context: &Context) -> Result<ForceBootMethod> {
-    match args.method {
-        MethodChoice::Live => Ok(ForceBootMethod::Live),
-        MethodChoice::File => Ok(ForceBootMethod::File),
-        MethodChoice::StatefulSet => Ok(ForceBootMethod::StatefulSet),
-        MethodChoice::Chart => {
-            if let Err(why) =
-                discovery::load(context, args.name.as_deref())?.profile.force_boot_key()
-            {
-                let name = args.name.as_deref().unwrap_or("NAME");
-                let failure = Failure::before_changes(ErrorKind::Usage, why).hint(mqctl![
-                    "force-boot",
-                    name,
-                    "--method",
-                    "live"
-                ]);
-                return Err(failure.into());
-            }
-            Ok(ForceBootMethod::Chart)
-        }
-    }
+fn require_chart_value(args: &ForceBootArgs, context: &Context) -> Result<()> {
+    let release = discovery::load(context, args.name.as_deref())?;
+    let Err(why) = release.profile.force_boot_key() else { return Ok(()) };
+
+    let name = args.name.as_deref().unwrap_or("NAME");
+    let hint = mqctl!["force-boot", name, "--method", "live"];
+    Err(Failure::before_changes(ErrorKind::Usage, why).hint(hint).into())
 }

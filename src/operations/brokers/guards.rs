@@ -89,7 +89,7 @@ fn refuse(problem: Option<DataInPods>, live: &Live, action: &str) -> Result<(), 
 /// Refuses to delete pods whose replacements couldn't start because they refer to a Secret or other
 /// object that no longer exists.
 #[derive(Debug)]
-pub(super) struct ReferenceGuard {
+pub(crate) struct ReferenceGuard {
     release: Release,
     spec: Option<StatefulSetSpec>,
     planned: Planned,
@@ -97,17 +97,17 @@ pub(super) struct ReferenceGuard {
 
 impl ReferenceGuard {
     pub(super) fn new(live: &Live) -> Arc<Self> {
-        Self::with(live, Planned::default())
+        Self::with(live, live.release(), Planned::default())
     }
 
-    /// For a rotation, which writes mqctl's own Secret before any pod starts.
-    pub(super) fn for_rotation(live: &Live) -> Arc<Self> {
-        Self::with(live, Planned::by_deploy(live.release(), &[], &[]))
+    /// For a plan that writes this release's own Secrets before any pod starts.
+    pub(crate) fn with_own_secrets(live: &Live, release: &Release) -> Arc<Self> {
+        Self::with(live, release, Planned::by_deploy(release, &[], &[]))
     }
 
-    fn with(live: &Live, planned: Planned) -> Arc<Self> {
+    fn with(live: &Live, release: &Release, planned: Planned) -> Arc<Self> {
         let spec = live.stateful_set_spec().cloned();
-        Arc::new(Self { release: live.release().clone(), spec, planned })
+        Arc::new(Self { release: release.clone(), spec, planned })
     }
 }
 

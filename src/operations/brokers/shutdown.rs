@@ -65,7 +65,7 @@ pub(crate) fn shut_down(live: &Live, reason: &Shutdown) -> Result<Vec<Step>, Fai
             first.warnings = Vec::from_iter(stop_order_warning(live));
         }
         if matches!(reason, Shutdown::NewCookie) {
-            first.guards.push(ReferenceGuard::for_rotation(live));
+            first.guards.push(ReferenceGuard::with_own_secrets(live, live.release()));
         }
     }
     if matches!(reason, Shutdown::Redeploy) {

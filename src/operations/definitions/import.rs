@@ -9,9 +9,9 @@ use crate::engine::{Action, Danger, Impact, Loss, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::live::state::{BrokerSet, ClusterState};
+use crate::live::Live;
+use crate::live::state::BrokerSet;
 use crate::operations::definitions::prune::Pruning;
-use crate::profile::Release;
 use crate::rabbitmq;
 use crate::text::Text;
 use crate::text::plurals::named;
@@ -55,25 +55,19 @@ impl Import {
     }
 }
 
-pub(crate) struct ImportInput<'a> {
-    pub(crate) release: &'a Release,
-    pub(crate) state: &'a ClusterState,
-    /// A ready pod.
-    pub(crate) pod: &'a str,
-    pub(crate) backup: PathBuf,
-}
-
 /// Plans `definitions import` and `definitions sync`. The plan is empty if nothing would change.
 ///
 /// # Errors
 /// The file is invalid.
 pub(crate) fn plan(
-    input: &ImportInput<'_>,
+    state: &Live,
+    pod: &str,
+    backup: PathBuf,
     checked: CheckedDefinitions,
     diff: DefinitionsDiff,
     pruning: Pruning,
 ) -> Result<Plan, Failure> {
-    let ImportInput { release, state, pod, .. } = *input;
+    let release = state.release();
     let target = &release.target;
     let definitions = checked.definitions.clone();
     let file = definitions.file.display().to_string();
@@ -92,7 +86,7 @@ pub(crate) fn plan(
     let mut steps = Vec::new();
     if let Some(import) = checked.import_only(diff)? {
         steps = vec![
-            backup::backup_step(target, pod, input.backup.clone()),
+            backup::backup_step(target, pod, backup),
             import.step(target, pod, prunes).done(format!("Imported {}", import.summary)),
             Step::reads(Verb::COMPARE, "the brokers with the file", "")
                 .action(CompareDefinitions { definitions, pod: pod.to_owned() }),

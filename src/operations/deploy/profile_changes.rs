@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 use super::release_change::ReleaseChange;
-use crate::kube::objects;
+use crate::kube::helper_pod::container;
 use crate::live::journal::RecordedChange;
-use crate::profile::{self, Release, record};
+use crate::profile::{self, record};
 use crate::system::secret::in_values::MASK;
 use crate::system::secret::in_values::masked;
 use crate::system::yaml;
@@ -28,7 +28,7 @@ pub(super) fn of(change: &ReleaseChange<'_>) -> Vec<RecordedChange> {
 
     // If the old profile didn't set resources, compare against the ones that the chart chose.
     if let Some(set) = &change.state.stateful_set {
-        let running = broker_container(&set.manifest, change.release);
+        let running = container(&set.manifest, &change.release.names.container);
         for path in new.keys().filter(|path| path[0] == "resources") {
             if let Some(value) = running.pointer(&format!("/{}", path.join("/"))) {
                 old.entry(path.clone()).or_insert_with(|| entries(value));
@@ -129,12 +129,6 @@ fn compare(old: &Settings, new: &Settings) -> Vec<RecordedChange> {
     changes
 }
 
-fn broker_container<'a>(set: &'a Value, release: &Release) -> &'a Value {
-    let containers = set["spec"]["template"]["spec"]["containers"].as_array();
-    let is_broker = |container: &&Value| container["name"] == *release.names.container;
-    containers.into_iter().flatten().find(is_broker).unwrap_or(&Value::Null)
-}
-
 /// The ports that the change opens or closes. Empty for the operator, which adds them itself.
 pub(super) fn ports(change: &ReleaseChange<'_>) -> Vec<Text> {
     let release = change.release;
@@ -142,15 +136,10 @@ pub(super) fn ports(change: &ReleaseChange<'_>) -> Vec<Text> {
         return Vec::new();
     }
 
-    let preview = change.preview();
-    let next = preview.into_iter().flat_map(|preview| &preview.rendered).find(|object| {
-        objects::kind(object) == "StatefulSet"
-            && objects::name(object) == release.names.stateful_set
-    });
-    let (Some(live), Some(next)) = (&change.state.stateful_set, next) else { return Vec::new() };
-
-    let [old, new] = [&live.manifest, next].map(|set| {
-        let ports = broker_container(set, release)["ports"].as_array().into_iter().flatten();
+    let Some(live) = &change.state.stateful_set else { return Vec::new() };
+    let [old, new] = [&live.manifest, change.next_stateful_set()].map(|set| {
+        let ports =
+            container(set, &release.names.container)["ports"].as_array().into_iter().flatten();
         ports.filter_map(|port| port["containerPort"].as_u64()).collect::<BTreeSet<_>>()
     });
     let describe = |style: Style, sign: char, ports: Vec<&u64>| {

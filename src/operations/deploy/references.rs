@@ -7,27 +7,22 @@ use super::release_change::ReleaseChange;
 use super::request::ChangeRequest;
 use super::rollout;
 use crate::context::Context;
+use crate::engine::Guard as _;
 use crate::helm::HelmRelease;
-use crate::live::references::{self, Planned};
+use crate::operations::brokers::guards::ReferenceGuard;
 use crate::text::Text;
 
 /// Returns a warning if some objects couldn't be checked.
 ///
 /// # Errors
 /// An object is missing (exit 78). Nothing was changed.
-pub(super) fn check(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Text>> {
+pub(super) fn check(context: &Context, change: &ReleaseChange<'_>) -> Result<Vec<Text>> {
     let ChangeRequest { release, state, .. } = *change.request;
-    let Some(set) = state.stateful_set_spec() else { return Ok(None) };
     if !starts_pods(change) {
-        return Ok(None);
+        return Ok(Vec::new());
     }
 
-    let planned = Planned::by_deploy(release, &[], &[]);
-    let report = references::check(&context.tools, &release.target, set, &planned)?;
-    match report.refusal(release) {
-        Some(failure) => Err(failure.into()),
-        None => Ok(report.warning().map(Text::from)),
-    }
+    ReferenceGuard::with_own_secrets(state, release).check(context)
 }
 
 /// A missing object only matters when a pod starts, so other changes can go ahead.

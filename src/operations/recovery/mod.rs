@@ -4,8 +4,6 @@
 //! the second half, the others join. If one of the first brokers is already serving clients, only
 //! the second half remains.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 
 use crate::chart::{ChartRef, PARALLEL, POLICY, ResourceNames};

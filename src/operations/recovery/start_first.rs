@@ -17,16 +17,17 @@ use crate::rabbitmq::membership;
 const ENTRY_POINT: &str = include_str!("entry_point.sh");
 
 /// How to make a broker load its own copy of the metadata instead of waiting for its peers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum ForceBootMethod {
-    /// Run a command in the broker while it's waiting.
+    /// Tell the waiting broker to continue, without a restart
     #[default]
     Live,
-    /// Write a file to its volume, which the next start reads and removes.
+    /// Write a file to the volume and restart the container
     File,
-    /// Have the StatefulSet run a command before the server starts.
+    /// Add a command to the StatefulSet for one start
+    #[value(name = "statefulset")]
     StatefulSet,
-    /// Set a chart value in a new Helm revision.
+    /// Use the chart's force boot value; may restart all brokers an extra time
     Chart,
 }
 

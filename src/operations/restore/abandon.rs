@@ -138,10 +138,9 @@ fn bring_back(
 fn wait_for_brokers(live: &Live, old: &ReplacedRelease) -> Vec<Step> {
     let Some(brokers) = old.ready_brokers else { return Vec::new() };
 
-    let are = if brokers == 1 { "is" } else { "are" };
     let wait = Step::reads(Verb::WAIT_FOR, "the old brokers", "")
         .wait(Condition::AllReady)
-        .done(format!("{} {are} ready", count(brokers, "broker")));
+        .done(start::brokers_ready(brokers));
     vec![wait, log_in(&live.release().with_size(brokers))]
 }
 

@@ -70,12 +70,6 @@ struct ProfileCheck {
     production_gaps: Option<Vec<Gap>>,
 }
 
-/// Something that makes the check fail.
-struct Problem {
-    message: String,
-    hint: Option<Text>,
-}
-
 impl ProfileCheck {
     fn run(path: PathBuf, args: &PlanArgs, context: &Context) -> Result<Self> {
         let lookup = context.chart_lookup(LookupPolicy::IfNeeded);
@@ -158,42 +152,45 @@ impl ProfileCheck {
 
         let messages: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
         let mut failure = Failure::new(kind, messages.join("\n"));
-        failure.hints = problems.into_iter().filter_map(|problem| problem.hint).take(2).collect();
+        failure.hints = problems
+            .into_iter()
+            .filter_map(|problem| problem.hints.into_iter().next())
+            .take(2)
+            .collect();
         Some(failure)
     }
 
     /// Problems with the secrets file come first, because only the first two hints are shown.
-    fn problems(&self) -> Vec<Problem> {
+    fn problems(&self) -> Vec<Failure> {
+        let problem = |message: String, hint: Option<Text>| Failure {
+            hints: Vec::from_iter(hint),
+            ..Failure::new(ErrorKind::InvalidProfile, message)
+        };
         let mut problems = Vec::new();
+
         if let Err(error) = &self.secrets {
             let hint = error.downcast_ref::<Failure>().and_then(|failure| failure.hints.first());
-            problems.push(Problem { message: format!("{error:#}"), hint: hint.cloned() });
+            problems.push(problem(format!("{error:#}"), hint.cloned()));
         }
         if let Some((message, hint)) = self.in_git.and_then(|it| it.problem(&self.secrets_path)) {
-            problems.push(Problem { message, hint: Some(hint) });
+            problems.push(problem(message, Some(hint)));
+        }
+        problems.extend(self.definitions_problem());
+        problems.extend(self.rendering.refusal.clone());
+        problems.extend(self.sources.iter().filter_map(source_error).map(|it| problem(it, None)));
+        if let Err(error) = &self.profile {
+            problems.push(problem(error.to_string(), error.hint()));
         }
 
-        problems.extend(self.definitions_problem());
-        if let Some(Failure { message, hints, .. }) = &self.rendering.refusal {
-            problems.push(Problem { message: message.clone(), hint: hints.first().cloned() });
-        }
-        for message in self.sources.iter().filter_map(source_error) {
-            problems.push(Problem { message, hint: None });
-        }
-        if let Err(error) = &self.profile {
-            problems.push(Problem { message: error.to_string(), hint: error.hint() });
-        }
         problems
     }
 
     /// Why the definitions cannot be imported.
-    fn definitions_problem(&self) -> Option<Problem> {
-        let (_, definitions) = self.definitions.as_ref()?;
-        let failure = match definitions {
-            Ok(checked) => &checked.failure()?,
-            Err(failure) => failure,
-        };
-        Some(Problem { message: failure.message.clone(), hint: failure.hints.first().cloned() })
+    fn definitions_problem(&self) -> Option<Failure> {
+        match &self.definitions.as_ref()?.1 {
+            Ok(checked) => checked.failure(),
+            Err(failure) => Some(failure.clone()),
+        }
     }
 
     fn checked_definitions(&self) -> Option<(&Path, &CheckedDefinitions)> {

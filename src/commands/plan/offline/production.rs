@@ -1,7 +1,5 @@
 //! Production readiness checks for a profile.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -9,9 +7,11 @@ use serde_json::Value;
 use crate::chart::ChartRef;
 use crate::kube::objects::Service;
 use crate::live::references;
+use crate::live::rendered::RenderedRelease;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::{Profile, Release};
 use crate::system::conf;
+use crate::system::secret::Secret;
 use crate::system::units::parse_bytes;
 use crate::text::{Style, Text, text};
 use crate::ui::page::Page;
@@ -121,8 +121,8 @@ fn unseen_memory_limit(release: &Release, objects: &[Value]) -> Option<Gap> {
     let limit = set.template.spec.container(&release.names.container)?.resources.limit("memory")?;
     let bytes = parse_bytes(limit)?;
 
-    let files: Vec<String> = objects.iter().flat_map(conf_files).collect();
-    let configuration = files.join("\n");
+    let files = RenderedRelease::new(objects.to_vec()).files(".conf");
+    let configuration = files.iter().map(Secret::reveal).collect::<Vec<_>>().join("\n");
     let last = |key: &str| conf::settings(&configuration).filter(|line| line.key == key).last();
     let fits = last("vm_memory_high_watermark.absolute")
         .or_else(|| last(TOTAL_MEMORY))
@@ -137,22 +137,6 @@ fn unseen_memory_limit(release: &Release, objects: &[Value]) -> Option<Gap> {
          publishers; keep this setting at 80% of the limit"
     );
     Some(gap(message, &format!("configuration: {TOTAL_MEMORY} = {}", bytes / 10 * 8)))
-}
-
-/// The contents of the `.conf` files in a `ConfigMap` or Secret.
-fn conf_files(object: &Value) -> Vec<String> {
-    let entries = object["data"].as_object().into_iter().flatten();
-    entries
-        .filter(|(name, _)| name.rsplit('.').next() == Some("conf"))
-        .filter_map(|(_, content)| {
-            let content = content.as_str()?;
-            if object["kind"] == "Secret" {
-                String::from_utf8(STANDARD.decode(content.trim()).ok()?).ok()
-            } else {
-                Some(content.to_owned())
-            }
-        })
-        .collect()
 }
 
 fn tls(profile: &Profile, objects: &[Value]) -> Option<Gap> {

@@ -5,17 +5,14 @@ use std::iter;
 use anyhow::Result;
 use clap::{ArgGroup, Args, value_parser};
 
+use super::live_queue::observe_to_change;
 use super::live_queue::{Candidates, LiveQueue};
 use super::selection::{QueueArgs, require_name};
 use crate::context::Context;
-use crate::engine::{Danger, Impact, Loss, Plan, PlanRun, Step, Verb, lease};
+use crate::engine::{Danger, Impact, Loss, Plan, PlanRun, Step, Verb};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::live::discovery;
-use crate::live::observe::StateQuery;
-use crate::live::observe::permissions::IMPORT_PERMISSIONS;
-use crate::live::state::ClusterState;
-use crate::profile::Release;
+use crate::live::Live;
 use crate::rabbitmq::messages::Destination;
 use crate::rabbitmq::queues::QueueType;
 use crate::text::plurals::count;
@@ -58,15 +55,11 @@ pub(super) fn run(args: &MoveArgs, context: &Context) -> Result<ExitCode> {
         return Err(Failure::before_changes(ErrorKind::Usage, message).into());
     }
 
-    let release = discovery::load(context, name.as_deref())?;
-    context.require_tools_for(&release.target)?;
-    let query = StateQuery::new(&release, &IMPORT_PERMISSIONS);
-    let state = lease::observe_when_free(context, &query)?;
-    let release = state.release().clone();
+    let live = observe_to_change(context, name.as_deref())?;
 
     let names: Vec<&str> = iter::once(queue.as_str()).chain(args.to.as_deref()).collect();
     let prepare = || {
-        let candidates = Candidates::fetch(context, &release, &state, &names)?;
+        let candidates = Candidates::fetch(context, &live, &names)?;
         let source = candidates.select(queue, vhost.as_deref())?;
         let target = args.to.as_ref().map(|to| candidates.select(to, Some(&source.name.vhost)));
         let target = target.transpose()?;
@@ -76,17 +69,16 @@ pub(super) fn run(args: &MoveArgs, context: &Context) -> Result<ExitCode> {
         let total = source.depth.ready.min(args.limit.unwrap_or(u64::MAX));
         let mut origins = Vec::new();
         if args.to_origin && total > 0 {
-            origins = origins::fetch(context, &release, &source, total)?;
+            origins = origins::fetch(context, live.release(), &source, total)?;
         }
-        plan(&release, &state, &source, target.as_ref(), origins, total)
+        plan(&live, &source, target.as_ref(), origins, total)
     };
     context.run_plan(PlanRun::from(&prepare()?).rechecked_by(&prepare))
 }
 
 /// Without a `target`, each message goes to its origin, which must be one of `origins`.
 fn plan(
-    release: &Release,
-    state: &ClusterState,
+    live: &Live,
     source: &LiveQueue,
     target: Option<&LiveQueue>,
     origins: Vec<String>,
@@ -94,13 +86,13 @@ fn plan(
 ) -> Result<Plan> {
     let mut steps = Vec::new();
     if total > 0 {
-        steps.push(step(&release.profile.name, source, target, origins, total)?);
+        steps.push(step(&live.release().profile.name, source, target, origins, total)?);
     }
 
     Ok(Plan {
         summary: format!("Move {}", count(total, "message")),
         no_change_message: format!("{} has no ready messages", source.name).into(),
-        ..Plan::new("queues move", release, state, steps)
+        ..Plan::new("queues move", live.release(), live, steps)
     })
 }
 

@@ -56,8 +56,8 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools_for(&release.target)?;
 
     let state = Live::observe(&context.tools, &StateQuery::new(&release, &IMPORT_PERMISSIONS))?;
-    let release = state.release().clone();
-    let candidates = Candidates::fetch(context, &release, &state, &[queue])?;
+    let release = state.release();
+    let candidates = Candidates::fetch(context, &state, &[queue])?;
     let queue = candidates.select(queue, vhost.as_deref())?;
 
     let limit = args.limit.min(queue.depth.ready);
@@ -73,7 +73,7 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
             peek.require(&context.tools, &release.target, &queue.pod, "read the messages")?;
     }
 
-    let sample = PeekedMessages { release: &release, queue, messages };
+    let sample = PeekedMessages { release, queue, messages };
     context.print_result(|| sample.document(), || sample.page(args.full));
     Ok(ExitCode::Success)
 }

@@ -50,7 +50,7 @@ struct Snapshot {
 impl Restic<'_> {
     /// Lists files as (key, snapshot ID) pairs. Returns `None` if the repository doesn't exist.
     pub(super) fn list(&self) -> Result<Option<Vec<(String, String)>>> {
-        let reply = self.run(&self.command(&["snapshots", "--json", "--no-lock"]))?;
+        let reply = self.0.run(&self.command(&["snapshots", "--json", "--no-lock"]))?;
         if reply.code == Some(NO_REPOSITORY) {
             return Ok(None);
         }
@@ -64,9 +64,9 @@ impl Restic<'_> {
 
     /// Also removes stale locks.
     pub(super) fn prepare(&self) -> Result<()> {
-        let mut reply = self.run(&self.command(&["unlock"]))?;
+        let mut reply = self.0.run(&self.command(&["unlock"]))?;
         if reply.code == Some(NO_REPOSITORY) {
-            reply = self.run(&self.command(&["init"]))?;
+            reply = self.0.run(&self.command(&["init"]))?;
         }
         self.require(reply).map(drop)
     }
@@ -96,16 +96,12 @@ impl Restic<'_> {
     pub(super) fn delete(&self, snapshots: &[&str]) -> Result<()> {
         let forget =
             self.command(&[&["forget", "--quiet", AWAIT_LOCK, "--prune"], snapshots].concat());
-        self.require(self.run(&forget.with_timeout(MAX_TIMEOUT))?).map(drop)
+        self.require(self.0.run(&forget.with_timeout(MAX_TIMEOUT))?).map(drop)
     }
 
     fn command(&self, args: &[&str]) -> CommandSpec {
         let command = CommandSpec::new(Program::Restic, [&["--repo", self.1], args].concat());
         CommandSpec { subcommand: Some(args[0].to_owned()), ..command.with_timeout(TIMEOUT) }
-    }
-
-    fn run(&self, command: &CommandSpec) -> Result<CommandOutput> {
-        self.0.run(command)
     }
 
     fn require(&self, reply: CommandOutput) -> Result<CommandOutput> {

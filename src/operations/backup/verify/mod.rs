@@ -30,12 +30,14 @@ pub(crate) fn abandon(context: &Context, live: &Release) -> Result<Option<Plan>>
         return Ok(None);
     }
 
-    let steps = vec![delete_namespace(&release)];
-    Ok(Some(Plan {
-        summary: "Delete the copy left behind by `backup verify`".to_owned(),
-        lease: None,
-        ..Plan::new("backup verify", &release, &ClusterState::default(), steps)
-    }))
+    let summary = "Delete the copy left behind by `backup verify`".to_owned();
+    Ok(Some(Plan { summary, ..plan(&release, vec![delete_namespace(&release)]) }))
+}
+
+/// A plan for the scratch namespace, which needs no lock.
+pub(crate) fn plan(release: &Release, steps: Vec<Step>) -> Plan {
+    let plan = Plan::new("backup verify", release, &ClusterState::default(), steps);
+    Plan { lease: None, fails_on_stuck_pods: true, ..plan }
 }
 
 /// The copies pull the image with the release's credentials.
