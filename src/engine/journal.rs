@@ -2,16 +2,13 @@
 //!
 //! Each write specifies the version it replaces, so it can't overwrite another process's changes.
 
-use std::fmt;
-use std::sync::Arc;
-
 use anyhow::{Result, bail};
 
 use super::baselines::Baselines;
 use super::comparison::Comparison;
 use super::execution::Execution;
 use super::report::ExecutionReport;
-use super::{Action, LeaseRequest, Loss, Plan, Task};
+use super::{Action, LeaseRequest, Loss, Plan};
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::error::{ErrorKind, Failure, kind_of};
@@ -29,25 +26,9 @@ pub(crate) fn record(
     target: &Target,
     edit: impl Fn(&mut Journal) + Send + Sync + 'static,
 ) -> Action {
-    Record { release: target.release.clone(), edit: Arc::new(edit) }.into()
-}
-
-struct Record {
-    release: String,
-    edit: Arc<dyn Fn(&mut Journal) + Send + Sync>,
-}
-
-impl fmt::Debug for Record {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Record({})", self.release)
-    }
-}
-
-/// Like the Lease, the journal is written by every plan, so no step lists those calls.
-impl Task for Record {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        run.record(&self.release, &*self.edit)
-    }
+    // Like the Lease, the journal is written by every plan, so no step lists those calls.
+    let release = target.release.clone();
+    Action::call(move |run| run.record(&release, &edit))
 }
 
 impl Execution<'_> {

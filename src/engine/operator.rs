@@ -119,7 +119,7 @@ impl OperatorSteps<'_> {
                 }
                 Effect::Deploys { .. } => {
                     if !self.is_paused {
-                        step.actions.push(Action::WaitForOperator);
+                        step.actions.push(Action::call(|run| until_reconciled(run)));
                     }
                     self.exists = true;
                 }
@@ -163,7 +163,7 @@ impl OperatorSteps<'_> {
             Step::changes(Verb::RESUME, "the operator", "it will reapply the RabbitmqCluster")
                 .run(operator::resume(self.target));
         if self.steps.last().is_some_and(deploys) {
-            step = step.action(Action::WaitForOperator);
+            step = step.then(|run| until_reconciled(run));
         }
 
         self.steps.push(step);
@@ -195,9 +195,7 @@ fn effect_of(action: &Action) -> &Effect {
             op.effect()
         }
         Action::Deploy(deploy) => deploy.op.effect(),
-        Action::Wait(_) | Action::Local(_) | Action::WaitForOperator | Action::Task(_) => {
-            &Effect::Isolated
-        }
+        Action::Wait(_) | Action::Local(_) | Action::Task(_) => &Effect::Isolated,
     }
 }
 

@@ -10,8 +10,7 @@ use super::absent::AbsentBrokers;
 use super::execution::Execution;
 use super::report::{CompletedStep, ExecutionReport};
 use super::{
-    Action, Condition, Impact, Plan, Step, StepId, deploy, fallback, helm_change, hooks, operator,
-    wait,
+    Action, Condition, Impact, Plan, Step, StepId, deploy, fallback, helm_change, hooks, wait,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -48,8 +47,7 @@ fn file_to_write(action: &Action) -> Option<(&Path, &'static str)> {
         | Action::Try(_)
         | Action::Repeat(_)
         | Action::RepeatWhileBooting(_)
-        | Action::Wait(_)
-        | Action::WaitForOperator => None,
+        | Action::Wait(_) => None,
     }
 }
 
@@ -186,7 +184,6 @@ pub(crate) fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()>
             Ok(())
         }
         Action::Local(change) => change.run(run),
-        Action::WaitForOperator => operator::until_reconciled(run),
         Action::Task(task) => task.run(run),
     }
 }

@@ -1,6 +1,7 @@
 //! A plan step: its text, impact and actions.
 
-use std::fmt::Debug;
+use std::any::type_name;
+use std::fmt::{self, Debug};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -164,6 +165,14 @@ impl Step {
         self
     }
 
+    /// Adds a function to call. If the plan has to list its changes, it must be a [`Task`] instead.
+    pub(crate) fn then(
+        self,
+        function: impl Fn(&mut Execution<'_>) -> Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        self.action(Action::call(function))
+    }
+
     pub(crate) fn run(self, op: Op) -> Self {
         self.action(Action::Do(op))
     }
@@ -287,8 +296,6 @@ pub(crate) enum Action {
     RepeatWhileBooting(Op),
     Wait(Condition),
     Local(LocalChange),
-    /// Waits until the operator has applied the RabbitmqCluster to the StatefulSet.
-    WaitForOperator,
     Task(Arc<dyn Task>),
 }
 
@@ -305,6 +312,13 @@ impl From<LocalChange> for Action {
 }
 
 impl Action {
+    /// See [`Step::then`].
+    pub(crate) fn call(
+        function: impl Fn(&mut Execution<'_>) -> Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        Function(function).into()
+    }
+
     pub(super) fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op> {
         match self {
             Self::Do(op) | Self::Try(op) | Self::Repeat(op) | Self::RepeatWhileBooting(op) => {
@@ -312,7 +326,7 @@ impl Action {
             }
             Self::Deploy(deploy) => vec![deploy.op.clone()],
             Self::Task(task) => task.ops(target, names),
-            Self::Wait(_) | Self::Local(_) | Self::WaitForOperator => Vec::new(),
+            Self::Wait(_) | Self::Local(_) => Vec::new(),
         }
     }
 
@@ -320,11 +334,7 @@ impl Action {
         match self {
             Self::Wait(_) | Self::Repeat(_) | Self::RepeatWhileBooting(_) => true,
             Self::Task(task) => task.is_wait(),
-            Self::Do(_)
-            | Self::Deploy(_)
-            | Self::Try(_)
-            | Self::Local(_)
-            | Self::WaitForOperator => false,
+            Self::Do(_) | Self::Deploy(_) | Self::Try(_) | Self::Local(_) => false,
         }
     }
 }
@@ -349,6 +359,20 @@ pub(crate) trait Task: Debug + Send + Sync {
     /// The backup that the task writes. The plan does not start unless that file can be written.
     fn backup_file(&self) -> Option<&Path> {
         None
+    }
+}
+
+struct Function<F>(F);
+
+impl<F> Debug for Function<F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(type_name::<F>())
+    }
+}
+
+impl<F: Fn(&mut Execution<'_>) -> Result<()> + Send + Sync> Task for Function<F> {
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        self.0(run)
     }
 }
 

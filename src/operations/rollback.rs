@@ -6,7 +6,8 @@ use serde_json::json;
 
 use crate::diagnosis::forecast::data_in_pods::DataInPods;
 use crate::engine::execution::Execution;
-use crate::engine::{Action, Condition, Step, Verb, regression};
+use crate::engine::operator::until_reconciled;
+use crate::engine::{Condition, Step, Verb, regression};
 use crate::kube::annotations::PROFILE;
 use crate::kube::kubectl;
 use crate::live::Live;
@@ -79,7 +80,7 @@ fn run_helm(live: &Live, good: &LastGood, profile: Option<&str>, rollout: &Rollo
 
     step = removal::reinstate(live, rollout.pause(step), good.revision);
     if target.has_operator {
-        step = step.action(Action::WaitForOperator);
+        step = step.then(|run| until_reconciled(run));
     }
 
     // Otherwise the next plan would take the failed change for the current state.

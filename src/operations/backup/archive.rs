@@ -160,14 +160,8 @@ fn read(run: &Execution<'_>, backup: &Backup, copy: &BrokerCopy, to: &mut dyn Wr
 }
 
 /// Reads every archive to verify its checksum.
-#[derive(Debug)]
-pub(crate) struct CheckArchives(pub(crate) Arc<Backup>);
-
-impl Task for CheckArchives {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let Self(backup) = self;
-        backup.manifest.copies.iter().try_for_each(|copy| read(run, backup, copy, &mut io::sink()))
-    }
+pub(crate) fn verify_checksums(run: &Execution<'_>, backup: &Backup) -> Result<()> {
+    backup.manifest.copies.iter().try_for_each(|copy| read(run, backup, copy, &mut io::sink()))
 }
 
 /// Replaces the data on a volume with one broker's copy from the backup.

@@ -9,8 +9,8 @@ use anyhow::Result;
 use crate::context::Context;
 use crate::diagnosis::health::queue_faults::{self, QueueFault};
 use crate::engine::execution::{Execution, timed_out};
-use crate::engine::roll_call::CheckApplications;
-use crate::engine::{Guard, Step, Task, wait};
+use crate::engine::roll_call::check_applications;
+use crate::engine::{Guard, Step, wait};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::live::Live;
@@ -147,12 +147,7 @@ pub(super) enum Patience {
 }
 
 /// Like [`wait_until_safe_to_stop`], for a rollout, which picks its pods at run time.
-pub(super) fn wait(
-    run: &mut Execution<'_>,
-    pod: &str,
-    size: u32,
-    patience: Patience,
-) -> Result<()> {
+pub(super) fn wait(run: &Execution<'_>, pod: &str, size: u32, patience: Patience) -> Result<()> {
     if size == 1 {
         return Ok(());
     }
@@ -160,20 +155,14 @@ pub(super) fn wait(
     let target = &run.plan.target;
     if patience == Patience::Full {
         wait::until_succeeds(run, membership::await_safe_to_stop(size).op(target, pod).command())?;
-        return WaitForMajorities(pod.to_owned()).run(run);
+        return wait_for_majorities(run, pod);
     }
 
-    let list_queues = queues::list(target, pod);
-    let mut last_obstacle = None;
-    wait::poll(run, run.plan.short_timeout(BRIEF_LIMIT), || {
-        last_obstacle = match queues::read(&run.run(&list_queues)?) {
-            Ok(cluster) => dependent_queues(&cluster, pod, SmallQueues::Pause),
-            Err(reason) => Some(format!("its queues are unknown: {reason}")),
-        };
-        Ok(Some(last_obstacle.is_none()))
+    let remaining = wait_out(run, pod, BRIEF_LIMIT, |queues| match queues {
+        Ok(cluster) => dependent_queues(&cluster, pod, SmallQueues::Pause),
+        Err(reason) => Some(format!("its queues are unknown: {reason}")),
     })?;
-
-    if let Some(obstacle) = last_obstacle {
+    if let Some(obstacle) = remaining {
         run.progress.message(&format!("warning: restarting {pod}, although {obstacle}"));
     }
     Ok(())
@@ -189,39 +178,40 @@ pub(super) fn wait_until_safe_to_stop(
     step.guards.push(guard.clone());
 
     // This may prompt the user, so it comes before the checks whose results must be fresh.
-    step = step.action(CheckApplications);
+    step = step.then(check_applications);
 
     // The first wait covers the metadata store and the stream coordinator, which are not queues.
-    step.repeat(membership::await_safe_to_stop(size).op(&guard.release.target, pod))
-        .action(WaitForMajorities(pod.to_owned()))
+    step = step.repeat(membership::await_safe_to_stop(size).op(&guard.release.target, pod));
+    let pod = pod.to_owned();
+    step.then(move |run| wait_for_majorities(run, &pod))
 }
 
 /// Waits until all brokers are running and every queue has a majority without the broker in this
 /// pod. Members on a broker that just restarted need a moment to catch up.
 ///
 /// Fails if it times out while a queue still needs the broker or the queues can't be listed.
-#[derive(Debug)]
-struct WaitForMajorities(String);
+fn wait_for_majorities(run: &Execution<'_>, pod: &str) -> Result<()> {
+    let remaining = wait_out(run, pod, LIMIT, |queues| match queues {
+        Ok(cluster) => obstacle(&cluster, pod, SmallQueues::Pause),
+        Err(reason) => Some(format!("could not list the queues on `{pod}`: {reason}")),
+    })?;
+    remaining.map_or(Ok(()), |message| Err(timed_out(message).into()))
+}
 
-impl Task for WaitForMajorities {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let Self(pod) = self;
-        let list_queues = queues::list(&run.plan.target, pod);
-
-        let mut last_obstacle = None;
-        wait::poll(run, run.plan.short_timeout(LIMIT), || {
-            last_obstacle = match queues::read(&run.run(&list_queues)?) {
-                Ok(cluster) => obstacle(&cluster, pod, SmallQueues::Pause),
-                Err(reason) => Some(format!("could not list the queues on `{pod}`: {reason}")),
-            };
-            Ok(Some(last_obstacle.is_none()))
-        })?;
-
-        match last_obstacle {
-            Some(message) => Err(timed_out(message).into()),
-            None => Ok(()),
-        }
-    }
+/// Lists the queues until `find` sees no obstacle. Returns the one that's left when time runs out.
+fn wait_out(
+    run: &Execution<'_>,
+    pod: &str,
+    limit: Duration,
+    find: impl Fn(Result<ClusterQueues, String>) -> Option<String>,
+) -> Result<Option<String>> {
+    let list_queues = queues::list(&run.plan.target, pod);
+    let mut obstacle = None;
+    wait::poll(run, run.plan.short_timeout(limit), || {
+        obstacle = find(queues::read(&run.run(&list_queues)?));
+        Ok(Some(obstacle.is_none()))
+    })?;
+    Ok(obstacle)
 }
 
 /// Why the broker in this pod can't safely stop now, or `None` if it can.

@@ -24,7 +24,7 @@ pub(super) fn record_shutdown(live: &Live, step: Step) -> Step {
         .stateful_set
         .as_ref()
         .is_some_and(|set| set.replicas > 1 && set.replicas == live.size());
-    if is_needed && !is_builtin(live) { step.action(RecordShutdown) } else { step }
+    if is_needed && !is_builtin(live) { step.then(record_first_broker) } else { step }
 }
 
 /// Returns the action that starts the other pods if pod 0 needs them and that's safe. Earlier actions
@@ -74,19 +74,13 @@ fn is_builtin(live: &Live) -> bool {
     live.release().profile.chart == ChartRef::Builtin
 }
 
-#[derive(Debug)]
-struct RecordShutdown;
+fn record_first_broker(run: &mut Execution<'_>) -> Result<()> {
+    let report = ask_first_broker(run)?;
+    let is_serving = report.running == Some(true);
+    let record = is_serving.then_some(OrderlyShutdown { uses_khepri: report.khepri == Some(true) });
 
-impl Task for RecordShutdown {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let report = ask_first_broker(run)?;
-        let is_serving = report.running == Some(true);
-        let record =
-            is_serving.then_some(OrderlyShutdown { uses_khepri: report.khepri == Some(true) });
-
-        let plan = run.plan;
-        run.record(&plan.target.release, &|journal| journal.orderly_shutdown = record)
-    }
+    let plan = run.plan;
+    run.record(&plan.target.release, &|journal| journal.orderly_shutdown = record)
 }
 
 #[derive(Debug)]

@@ -1,13 +1,12 @@
 //! Recreates the StatefulSet without touching its pods or volumes. This is how immutable fields are
 //! changed. While the StatefulSet is missing, deleted pods also don't come back.
 
-use anyhow::{Context as _, Result};
+use anyhow::Context as _;
 use serde_json::{Value, json};
 
 use super::kubectl::{self, Grace};
 use super::{guards, stuck_pods};
-use crate::engine::execution::Execution;
-use crate::engine::{Condition, Step, Task, wait};
+use crate::engine::{Condition, Step, wait};
 use crate::kube::kubectl::reclaim_fields;
 use crate::kube::op::{Effect, Op};
 use crate::live::Live;
@@ -25,20 +24,13 @@ pub(crate) fn save_and_remove(live: &Live, step: Step, manifest: &Value) -> Step
 
 /// Like [`save_and_remove`], for a StatefulSet that earlier steps may have changed.
 pub(crate) fn save_latest_and_remove(live: &Live, step: Step) -> Step {
-    remove(live, step.action(SaveLatest))
-}
-
-#[derive(Debug)]
-struct SaveLatest;
-
-impl Task for SaveLatest {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+    let save = step.then(|run| {
         let set = wait::observe(run, &[])?.0.context("the StatefulSet no longer exists")?;
         let saved = SavedStatefulSet::new(&set.manifest);
-
         let plan = run.plan;
         run.record(&plan.target.release, &|it| it.saved_stateful_set = Some(saved.clone()))
-    }
+    });
+    remove(live, save)
 }
 
 /// Like [`save_and_remove`], for a recovery, which records the copy with its progress.

@@ -3,15 +3,12 @@
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
-use crate::chart::ResourceNames;
-use crate::engine::Task;
 use crate::engine::execution::Execution;
 use crate::helm::manifest_diff::object_name;
 use crate::helm::record::ReleaseRecord;
 use crate::helm::{self, record_secrets};
 use crate::kube::kubectl;
 use crate::kube::objects::{self, SecretObject};
-use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::credentials::chart_secrets;
@@ -26,93 +23,64 @@ pub(crate) fn fetch(tools: &Tools, target: &Target, revision: u64) -> Result<Ren
 
 /// Clears the status that a killed Helm left behind. The usual rollback wouldn't do, because it
 /// starts brokers.
-#[derive(Debug)]
-pub(super) struct ClearPending;
+///
+/// The plan lists no calls for this, because Helm needs the same permissions.
+pub(super) fn clear_pending(run: &Execution<'_>) -> Result<()> {
+    let target = &run.plan.target;
+    let Some(latest) = fetch_latest(run)? else { return Ok(()) };
 
-impl Task for ClearPending {
-    /// Helm needs the same permissions.
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
-    }
-
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let target = &run.plan.target;
-        let Some(latest) = fetch_latest(run)? else { return Ok(()) };
-
-        // Either way, the newest record then lists the new chart's objects, so that a rollback
-        // removes them.
-        match latest.status() {
-            "pending-upgrade" => {
-                patch(run, latest.revision(), latest.status_patch("failed", Some("Interrupted")))
-            }
-            "pending-rollback" => {
-                let record = helm::record_name(target, &latest.revision().to_string());
-                run.require(kubectl::delete(target, &[record]).command()).map(drop)
-            }
-            _ => Ok(()),
+    // Either way, the newest record then lists the new chart's objects, so that a rollback
+    // removes them.
+    match latest.status() {
+        "pending-upgrade" => {
+            patch(run, latest.revision(), latest.status_patch("failed", Some("Interrupted")))
         }
+        "pending-rollback" => {
+            let record = helm::record_name(target, &latest.revision().to_string());
+            run.require(kubectl::delete(target, &[record]).command()).map(drop)
+        }
+        _ => Ok(()),
     }
 }
 
 /// Adds this revision's objects to the newest one. Helm 3 fails if a rollback brings back an object
 /// that still exists, and applications may be reading the ones that were kept.
-#[derive(Debug)]
-pub(super) struct ListObjectsOf(pub(super) u64);
+pub(super) fn list_objects_of(run: &Execution<'_>, revision: u64) -> Result<()> {
+    let Some(latest) = fetch_latest(run)? else { return Ok(()) };
+    let old = fetch(&run.context.tools, &run.plan.target, revision)?;
+    let listed = RenderedRelease::parse(latest.manifest());
 
-impl Task for ListObjectsOf {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
+    let missing: Vec<&Value> =
+        old.objects().iter().filter(|it| listed.find(&object_name(it)).is_none()).collect();
+    if missing.is_empty() {
+        return Ok(());
     }
-
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let Some(latest) = fetch_latest(run)? else { return Ok(()) };
-        let old = fetch(&run.context.tools, &run.plan.target, self.0)?;
-        let listed = RenderedRelease::parse(latest.manifest());
-
-        let missing: Vec<&Value> =
-            old.objects().iter().filter(|it| listed.find(&object_name(it)).is_none()).collect();
-        if missing.is_empty() {
-            return Ok(());
-        }
-        patch(run, latest.revision(), latest.add_objects_patch(&missing))
-    }
+    patch(run, latest.revision(), latest.add_objects_patch(&missing))
 }
 
 /// Writes the Secrets' current data into this revision, so that a rollback can't bring back a
 /// password or a certificate that has been replaced since.
-#[derive(Debug)]
-pub(super) struct UpdateSecretsOf(pub(super) u64);
+pub(super) fn update_secrets_of(run: &Execution<'_>, revision: u64) -> Result<()> {
+    let (tools, target) = (&run.context.tools, &run.plan.target);
+    let old = fetch(tools, target, revision)?;
+    let recorded: Vec<SecretObject> =
+        old.of_kind("Secret").map(objects::read).collect::<Result<_, _>>()?;
 
-impl Task for UpdateSecretsOf {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
+    let mut names = chart_secrets::names(&recorded);
+    names.retain(|name| is_dns_name(name));
+    let mut changed = chart_secrets::fetch(tools, target, &names)?;
+    changed.retain(|live| {
+        !recorded.iter().any(|it| it.metadata.name == live.metadata.name && it.data == live.data)
+    });
+    if changed.is_empty() {
+        return Ok(());
     }
 
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let (tools, target) = (&run.context.tools, &run.plan.target);
-        let old = fetch(tools, target, self.0)?;
-        let recorded: Vec<SecretObject> =
-            old.of_kind("Secret").map(objects::read).collect::<Result<_, _>>()?;
-
-        let mut names = chart_secrets::names(&recorded);
-        names.retain(|name| is_dns_name(name));
-        let mut changed = chart_secrets::fetch(tools, target, &names)?;
-        changed.retain(|live| {
-            !recorded
-                .iter()
-                .any(|it| it.metadata.name == live.metadata.name && it.data == live.data)
-        });
-        if changed.is_empty() {
-            return Ok(());
-        }
-
-        let name = helm::record_name(target, &self.0.to_string()).to_string();
-        let found = run.read(&kubectl::get(target, &[name])).require()?;
-        let record = found.first().and_then(ReleaseRecord::read);
-        let record =
-            record.with_context(|| format!("Helm has no record of revision {}", self.0))?;
-        patch(run, record.revision(), record.secret_data_patch(&changed))
-    }
+    let name = helm::record_name(target, &revision.to_string()).to_string();
+    let found = run.read(&kubectl::get(target, &[name])).require()?;
+    let record = found.first().and_then(ReleaseRecord::read);
+    let record = record.with_context(|| format!("Helm has no record of revision {revision}"))?;
+    patch(run, record.revision(), record.secret_data_patch(&changed))
 }
 
 fn fetch_latest(run: &Execution<'_>) -> Result<Option<ReleaseRecord>> {

@@ -5,17 +5,16 @@ use std::sync::Arc;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::helm_history::ClearPending;
+use super::helm_history::clear_pending;
 use super::kept_objects::KeptObjects;
 use super::way_back::OldRevision;
 use super::{Switch, preconditions};
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::forecast::lint;
-use crate::engine::execution::Execution;
 use crate::engine::regression::{self, Judge, Verdict};
 use crate::engine::report::ready_line;
-use crate::engine::{Condition, Deploy, Plan, Step, StepId, Task, Verb, chart_review};
+use crate::engine::{Action, Condition, Deploy, Plan, Step, StepId, Verb, chart_review};
 use crate::helm::HelmRelease;
 use crate::kube::annotations::{BOOTED_TAG, PROFILE};
 use crate::kube::kubectl;
@@ -75,7 +74,7 @@ pub(crate) fn plan(context: &Context, input: &SwitchInput<'_>) -> Result<Plan> {
     let (object, detail) = start::describe_boot(&[], names, timeout);
     let boot = Step::reads(Verb::WAIT_FOR, object, detail).wait(Condition::AllReady);
     steps.push(boot.done(start::brokers_ready(profile.replicas)));
-    steps.push(login::log_in(new).action(CompareService(new.clone())));
+    steps.push(login::log_in(new).action(compare_service(new.clone())));
 
     // Until the data is accounted for, everything still describes the old chart.
     let mut last = vec![write_profile];
@@ -142,7 +141,7 @@ fn replace_chart(context: &Context, input: &SwitchInput<'_>, values: &Value) -> 
     let helm = Step::changes(Verb::SWITCH, "the Helm release", "to the built-in chart");
     let mut helm = announce(helm, kept.risk().iter().chain(input.omissions));
     if live.release.get().is_some_and(HelmRelease::pending) {
-        helm = helm.action(ClearPending);
+        helm = helm.then(|run| clear_pending(run));
     }
 
     let chart = new.profile.chart_source(&context.cache()?);
@@ -169,12 +168,20 @@ fn announce<'a>(mut step: Step, omissions: impl Iterator<Item = &'a Omission>) -
 fn begin(input: &SwitchInput<'_>) -> Step {
     let Switch { live, new, .. } = *input.switch;
 
-    let begin = Begin {
-        release: new.clone(),
-        record: input.record.clone(),
-        measures: live.runs_other_chart_intact(),
-    };
-    Step::changes(Verb::RECORD, "the switch", "so that it can be resumed").action(begin).internal()
+    let (new, record) = (new.clone(), input.record.clone());
+    let measures = live.runs_other_chart_intact();
+
+    let step = Step::changes(Verb::RECORD, "the switch", "so that it can be resumed").internal();
+    step.then(move |run| {
+        let mut record = record.clone();
+        if measures {
+            record.before =
+                regression::measure(&run.context.tools, &new, &new.names.pods, run.secrets)?;
+        }
+
+        let operation = Operation::SwitchChart(record);
+        run.record(new.name(), &|journal| journal.operation = Some(operation.clone()))
+    })
 }
 
 fn finish(new: &Release) -> Step {
@@ -192,43 +199,19 @@ fn finish(new: &Release) -> Step {
         .internal()
 }
 
-#[derive(Debug)]
-struct Begin {
-    release: Release,
-    record: ChartSwitch,
-    measures: bool,
-}
-
-impl Task for Begin {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let release = &self.release;
-        let mut record = self.record.clone();
-        if self.measures {
-            let pods = &release.names.pods;
-            record.before = regression::measure(&run.context.tools, release, pods, run.secrets)?;
-        }
-
-        let operation = Operation::SwitchChart(record);
-        run.record(release.name(), &|journal| journal.operation = Some(operation.clone()))
-    }
-}
-
 /// Fails if a new broker serves worse than the one it replaced.
-#[derive(Debug)]
-struct CompareService(Release);
-
-impl Task for CompareService {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+fn compare_service(release: Release) -> Action {
+    Action::call(move |run| {
         let journal = run.journal();
         let Some(switch) = journal.chart_switch() else { return Ok(()) };
         let ChartSwitch { before, intended, .. } = switch;
-        let judge = Judge { release: &self.0, before, intended };
+        let judge = Judge { release: &release, before, intended };
 
-        for pod in self.0.names.pods.iter().filter(|pod| before.contains_key(*pod)) {
+        for pod in release.names.pods.iter().filter(|pod| before.contains_key(*pod)) {
             if let Verdict::Worse(regression) = judge.verdict(run, pod, None)? {
                 return Err(regression.failure.into());
             }
         }
         Ok(())
-    }
+    })
 }

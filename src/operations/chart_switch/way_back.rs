@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use super::helm_history::{self, ClearPending, ListObjectsOf, UpdateSecretsOf};
+use super::helm_history;
 use super::{kept_objects, preconditions, probe};
 use crate::chart::ResourceNames;
 use crate::context::Context;
@@ -160,13 +160,13 @@ impl OldRevision {
     }
 
     fn run_helm(&self, live: &Live) -> Step {
-        let object = format!("to revision {}", self.number);
+        let number = self.number;
+        let object = format!("to revision {number}");
         let step = Step::changes(Verb::ROLL_BACK, object, "the old chart, on the same volumes")
-            .action(ClearPending)
-            .action(UpdateSecretsOf(self.number))
-            .action(ListObjectsOf(self.number));
-
-        removal::reinstate(live, step, self.number)
+            .then(|run| helm_history::clear_pending(run))
+            .then(move |run| helm_history::update_secrets_of(run, number))
+            .then(move |run| helm_history::list_objects_of(run, number));
+        removal::reinstate(live, step, number)
     }
 }
 

@@ -1,14 +1,13 @@
 //! Stores the passwords generated for `users` before any broker or application gets them.
 
-use std::path::PathBuf;
+use std::path::Path;
 
 use anyhow::Result;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
-use crate::engine::execution::Execution;
-use crate::engine::{Step, Task, Verb};
+use crate::engine::{Step, Verb};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::live::credentials::generated_passwords::GeneratedPasswords;
@@ -75,42 +74,23 @@ fn write_file(release: &Release, passwords: &GeneratedPasswords) -> Option<Step>
 
     let object = secrets_file::title(&file, &release.profile.path);
     let backup = if replaces { "; backs up the old file" } else { "" };
-    let step = Step::changes(
-        Verb::WRITE,
-        &object,
-        format!("copies the user passwords from the Secret{backup}"),
-    )
-    .action(CopyToFile { file, passwords: passwords.all.clone(), replaces })
-    .done(format!("Copied the user passwords to {object}"));
-    Some(step)
-}
-
-#[derive(Debug)]
-struct CopyToFile {
-    file: PathBuf,
-    passwords: SecretValues,
-    /// Whether the file contains a different password for any of the users.
-    replaces: bool,
-}
-
-impl CopyToFile {
-    fn write(&self) -> Result<()> {
-        if self.replaces
-            && let Some(copy) = secrets_file::backup_path(&self.file)
-        {
-            secrets_file::back_up(&self.file, &copy)?;
-        }
-        secrets_file::write_users(&self.file, &self.passwords)
-    }
-}
-
-impl Task for CopyToFile {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+    let detail = format!("copies the user passwords from the Secret{backup}");
+    let passwords = passwords.all.clone();
+    let step = Step::changes(Verb::WRITE, &object, detail).then(move |run| {
         // The profile may be in a read-only checkout.
-        if let Err(error) = self.write() {
+        if let Err(error) = copy_to_file(&file, &passwords, replaces) {
             run.done_message =
                 Some(format!("The passwords are only stored in the cluster's Secret: {error:#}"));
         }
         Ok(())
+    });
+    Some(step.done(format!("Copied the user passwords to {object}")))
+}
+
+/// `replaces` says that the file contains a different password for one of the users.
+fn copy_to_file(file: &Path, passwords: &SecretValues, replaces: bool) -> Result<()> {
+    if replaces && let Some(copy) = secrets_file::backup_path(file) {
+        secrets_file::back_up(file, &copy)?;
     }
+    secrets_file::write_users(file, passwords)
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::backup;
-use super::tasks::{CompareDefinitions, ImportDefinitions};
+use super::tasks::{ImportDefinitions, compare_definitions};
 use crate::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
 use crate::engine::{Action, Danger, Impact, Loss, Plan, Step, Verb};
 use crate::error::Failure;
@@ -89,7 +89,7 @@ pub(crate) fn plan(
             backup::backup_step(target, pod, backup),
             import.step(target, pod, prunes).done(format!("Imported {}", import.summary)),
             Step::reads(Verb::COMPARE, "the brokers with the file", "")
-                .action(CompareDefinitions { definitions, pod: pod.to_owned() }),
+                .action(compare_definitions(definitions, pod.to_owned())),
         ];
         if !state.stateful_set.as_ref().is_some_and(BrokerSet::all_ready) {
             let warning = "some brokers aren't ready, so new quorum queues may get fewer members";

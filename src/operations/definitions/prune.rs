@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
 use super::backup;
-use super::tasks::VerifyDeleted;
+use super::tasks::verify_deleted;
 use crate::definitions::changes::Change;
 use crate::definitions::content::summarize;
 use crate::engine::{Danger, Impact, Loss, Step, Verb};
@@ -135,7 +135,7 @@ fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
     let step = Step::new(impact, Verb::DELETE, "definitions", detail.join("; "))
         .loses(entries.iter().filter_map(announced_loss))
         .run(definitions::delete(entries, &in_use).op(target, pod))
-        .action(VerifyDeleted { entries: entries.clone(), pod: pod.to_owned() })
+        .action(verify_deleted(entries.clone(), pod.to_owned()))
         .done(format!("Deleted {summary}"));
     Step { diff: Some(diff), ..step }
 }

@@ -10,8 +10,8 @@ use super::backup;
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::definitions::{Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile};
-use crate::engine::Task;
 use crate::engine::execution::Execution;
+use crate::engine::{Action, Task};
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -43,56 +43,32 @@ impl Task for ImportDefinitions {
 }
 
 /// Checks that all of these definitions exist, and reimports any that don't.
-#[derive(Debug)]
-pub(crate) struct VerifyDefinitions {
-    pub(crate) definitions: DefinitionsFile,
-    pub(crate) pod: String,
-}
-
-impl Task for VerifyDefinitions {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        // At most, this repeats an import that's already in the plan.
-        Vec::new()
-    }
-
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+///
+/// At most, this repeats an import that's already in the plan.
+pub(crate) fn verify_definitions(definitions: DefinitionsFile, pod: String) -> Action {
+    Action::call(move |run| {
         let problem = "some definitions were not imported";
-        import_until_complete(run, &self.definitions, &self.pod, problem, Definitions::missing)
-    }
+        import_until_complete(run, &definitions, &pod, problem, Definitions::missing)
+    })
 }
 
 /// Checks that importing the file again would be a no-op, and reimports anything that differs.
-#[derive(Debug)]
-pub(crate) struct CompareDefinitions {
-    pub(crate) definitions: DefinitionsFile,
-    pub(crate) pod: String,
-}
-
-impl Task for CompareDefinitions {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        // At most, this repeats an import that's already in the plan.
-        Vec::new()
-    }
-
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+///
+/// At most, this repeats an import that's already in the plan.
+pub(crate) fn compare_definitions(definitions: DefinitionsFile, pod: String) -> Action {
+    Action::call(move |run| {
         let problem = "some definitions are missing or different after the import";
-        import_until_complete(run, &self.definitions, &self.pod, problem, |file, exported| {
+        import_until_complete(run, &definitions, &pod, problem, |file, exported| {
             Vec::from_iter(DefinitionsDiff::for_restore(file, exported).names())
         })
-    }
+    })
 }
 
 /// Checks that the broker no longer exports these definitions.
-#[derive(Debug)]
-pub(crate) struct VerifyDeleted {
-    pub(crate) entries: Vec<Identity>,
-    pub(crate) pod: String,
-}
-
-impl Task for VerifyDeleted {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let exported = backup::fetch(run.context, &run.plan.target, &self.pod)?;
-        let remaining = exported.remaining(&self.entries);
+pub(super) fn verify_deleted(entries: Vec<Identity>, pod: String) -> Action {
+    Action::call(move |run| {
+        let exported = backup::fetch(run.context, &run.plan.target, &pod)?;
+        let remaining = exported.remaining(&entries);
         if remaining.is_empty() {
             return Ok(());
         }
@@ -100,7 +76,7 @@ impl Task for VerifyDeleted {
         let message = format!("the brokers still have {}", named(&remaining));
         let hint = "clients may have redeclared them. Add them to the file, or stop those clients";
         Err(Failure::new(ErrorKind::Failed, message).hint(hint).into())
-    }
+    })
 }
 
 /// Runs the import once. If RabbitMQ rejects an entry, the error says which one.

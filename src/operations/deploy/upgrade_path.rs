@@ -13,7 +13,7 @@ use super::request::ChangeRequest;
 use super::{khepri_migration, rollout};
 use crate::diagnosis::finding::Fix;
 use crate::diagnosis::forecast::frozen_image::{FrozenImage, end_of_line, is_past_the_end};
-use crate::engine::roll_call::CheckApplications;
+use crate::engine::roll_call::check_applications;
 use crate::engine::{Action, Condition, Plan, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -328,7 +328,7 @@ pub(super) fn later_steps(change: &ReleaseChange<'_>) -> Vec<Step> {
         if let Some(from) = Series::parse(&previous.profile.image.tag) {
             // Enabling the flags is the point of no return, so check the applications first.
             let mut step = enable_flags(change, from);
-            step.actions.insert(0, CheckApplications.into());
+            step.actions.insert(0, Action::call(check_applications));
             steps.push(step);
         }
         steps.push(change_image(change, release));

@@ -7,9 +7,8 @@ use super::transfer::ClusterEndpoint;
 use super::{endpoint, is_rerouted, new_profile, ready_endpoint};
 use crate::context::Context;
 use crate::context::operation::OperationKind;
-use crate::engine::execution::Execution;
 use crate::engine::report::TaskOutput;
-use crate::engine::{Plan, Step, Task, Verb};
+use crate::engine::{Action, Plan, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::live::Live;
@@ -68,7 +67,7 @@ pub(crate) fn plan(context: &Context, live: &Live, mark: &Migration) -> Result<P
     }
 
     let endpoints = old.into_iter().chain(new).map(|side| side.endpoint).collect();
-    steps.push(Step::reads(Verb::COUNT, "the messages", "").action(LocateMessages(endpoints)));
+    steps.push(Step::reads(Verb::COUNT, "the messages", "").action(locate_messages(endpoints)));
     steps.push(
         Step::changes(Verb::END, "the migration", "both releases keep their messages")
             .record(&release.target, |journal| journal.migration = None),
@@ -139,17 +138,14 @@ fn rerouted_warning(live: &Live) -> Option<Text> {
 }
 
 /// Counts each release's messages once they've stopped moving.
-#[derive(Debug)]
-struct LocateMessages(Vec<ClusterEndpoint>);
-
-impl Task for LocateMessages {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        for endpoint in &self.0 {
+fn locate_messages(endpoints: Vec<ClusterEndpoint>) -> Action {
+    Action::call(move |run| {
+        for endpoint in &endpoints {
             let line = describe(&endpoint.name, endpoint.fetch_inventory(run)?.as_ref());
             run.report.output::<Whereabouts>().0.push(line);
         }
         Ok(())
-    }
+    })
 }
 
 fn describe(name: &str, inventory: Option<&ClusterInventory>) -> String {

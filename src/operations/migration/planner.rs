@@ -14,7 +14,7 @@ use crate::kube::target::{Origin, Target};
 use crate::live::journal::Migration;
 use crate::operations::definitions::backup::SaveDefinitions;
 use crate::operations::definitions::import;
-use crate::operations::definitions::tasks::VerifyDefinitions;
+use crate::operations::definitions::tasks::verify_definitions;
 use crate::operations::profile_file::about;
 use crate::operations::profile_file::create::{self, ProfileFiles};
 use crate::profile::Profile;
@@ -190,7 +190,7 @@ fn import_definitions(input: &MigrationInput<'_>) -> Option<Step> {
     let step = Step::changes(Verb::IMPORT, "definitions", detail)
         .action(SaveDefinitions::new(&input.old.target, &input.old.pod, input.backup.clone()))
         .action(import::action(&input.new.target, &input.new.pod, &definitions))
-        .action(VerifyDefinitions { definitions, pod: input.new.pod.clone() });
+        .action(verify_definitions(definitions, input.new.pod.clone()));
     Some(step.done("Imported and verified the definitions"))
 }
 

@@ -7,8 +7,7 @@ use serde_json::{Value, json};
 use super::{Recovery, RecoveryInput, publish};
 use crate::diagnosis::outage::evidence::absence::Absence;
 use crate::diagnosis::outage::strategy::Strategy;
-use crate::engine::execution::Execution;
-use crate::engine::{Condition, Plan, Step, Task, Verb};
+use crate::engine::{Action, Condition, Plan, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
 use crate::kube::op::{Effect, Op};
@@ -154,7 +153,7 @@ impl Recovery<'_> {
                 step = self.delete_lost_pod(step, name);
             }
         }
-        step.action(RequireHeld(lost.clone()))
+        step.action(require_held(lost.clone()))
     }
 
     /// The ConfigMap repeats the journal's list, in case the journal is lost.
@@ -275,27 +274,24 @@ impl Recovery<'_> {
 }
 
 /// Reads the hold back from the pods themselves.
-#[derive(Debug)]
-struct RequireHeld(Vec<String>);
-
-impl Task for RequireHeld {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+fn require_held(pods: Vec<String>) -> Action {
+    Action::call(move |run| {
         let Plan { target, names, .. } = run.plan;
         let mut wanted = vec![
             format!("statefulset/{}", names.stateful_set),
             format!("configmap/{}", names.start_gate),
         ];
-        wanted.extend(self.0.iter().map(|pod| format!("pod/{pod}")));
+        wanted.extend(pods.iter().map(|pod| format!("pod/{pod}")));
 
         let found = run.read(&kubectl::get(target, &wanted)).require()?;
         let state = ClusterState::from_objects(&found, names)?;
-        let Some(pod) = self.0.iter().find(|pod| !state.is_held(pod)) else { return Ok(()) };
+        let Some(pod) = pods.iter().find(|pod| !state.is_held(pod)) else { return Ok(()) };
 
         let message = format!("something else removed the start gate from `{pod}`");
         Err(Failure::new(ErrorKind::Mismatch, message)
             .hint("pause whatever deploys the StatefulSet, then run the same command again")
             .into())
-    }
+    })
 }
 
 /// Adds the words in front of any value that the variable already has.

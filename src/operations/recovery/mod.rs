@@ -32,7 +32,7 @@ use crate::system::units::format_duration;
 use crate::text::plurals::count;
 use crate::text::{Text, mqctl, text};
 use deployed_chart::DeployedChart;
-use queues::check::{CountQueueMessages, WaitForQueueLeaders};
+use queues::check::{count_queue_messages, wait_for_queue_leaders};
 use queues::repair::RestoreMembers;
 use start_first::ForceBootMethod;
 
@@ -345,7 +345,7 @@ impl Recovery<'_> {
         let serving =
             self.evidence.nodes.iter().find(|node| node.runs && !node.runs_without_metadata())?;
         let step = Step::reads(Verb::COUNT, "messages", format!("via {}", serving.pod))
-            .action(CountQueueMessages { pod: serving.pod.clone() });
+            .action(count_queue_messages(serving.pod.clone()));
         Some(step)
     }
 
@@ -374,7 +374,7 @@ impl Recovery<'_> {
 
     fn verify_queues(&self) -> Step {
         Step::reads(Verb::CHECK, "all queues", "each must have a leader")
-            .action(WaitForQueueLeaders { pod: self.earliest_pod().to_owned() })
+            .action(wait_for_queue_leaders(self.earliest_pod().to_owned()))
     }
 
     fn save_progress(&self) -> Step {

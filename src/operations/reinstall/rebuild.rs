@@ -14,10 +14,10 @@ use crate::live::journal::{Operation, Rebuild};
 use crate::live::state::ClusterState;
 use crate::operations::brokers::removal;
 use crate::operations::definitions::backup::backup_step;
-use crate::operations::definitions::tasks::CompareDefinitions;
+use crate::operations::definitions::tasks::compare_definitions;
 use crate::operations::deploy::phases::{DeployPlan, Phases};
 use crate::operations::profile_file::about;
-use crate::operations::recovery::queues::check::WaitForQueueLeaders;
+use crate::operations::recovery::queues::check::wait_for_queue_leaders;
 use crate::profile::Release;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::text::Text;
@@ -136,11 +136,8 @@ fn restore(release: &Release, import: &Import) -> [Step; 2] {
     };
     let compare =
         Step::reads(Verb::COMPARE, "the brokers with the backup", "every queue must have a leader")
-            .action(CompareDefinitions {
-                definitions: import.definitions.clone(),
-                pod: pod.clone(),
-            })
-            .action(WaitForQueueLeaders { pod: pod.clone() });
+            .action(compare_definitions(import.definitions.clone(), pod.clone()))
+            .action(wait_for_queue_leaders(pod.clone()));
 
     [import_backup, compare]
 }

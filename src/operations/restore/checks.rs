@@ -14,7 +14,7 @@ use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
 use crate::live::state::backup::BackupId;
 use crate::live::state::lineage::{self, RECENT_FOR};
-use crate::operations::backup::archive::CheckArchives;
+use crate::operations::backup::archive::verify_checksums;
 use crate::operations::backup::repository::Backup;
 use crate::profile::Release;
 use crate::rabbitmq::backup::BrokerCopy;
@@ -253,9 +253,11 @@ pub(crate) fn starting_links(
 
 pub(crate) fn check_archives(release: &Release, backup: &Arc<Backup>) -> Plan {
     let size = format_bytes(backup.manifest.bytes());
-    let step = Step::reads(Verb::CHECK, "the backup", &size)
-        .action(CheckArchives(Arc::clone(backup)))
-        .done(format!("Verified the checksums for backup {} ({size})", backup.entry.id));
+    let done = format!("Verified the checksums for backup {} ({size})", backup.entry.id);
+    let backup = Arc::clone(backup);
+    let step = Step::reads(Verb::CHECK, "the backup", size)
+        .then(move |run| verify_checksums(run, &backup))
+        .done(done);
     Plan {
         lease: None,
         ..Plan::new("backup restore", release, &ClusterState::default(), vec![step])

@@ -12,8 +12,7 @@ use super::RestoreArgs;
 use crate::chart::lookup::LookupPolicy;
 use crate::chart::{ChartLocation, ChartRef};
 use crate::context::Context;
-use crate::engine::execution::Execution;
-use crate::engine::{Plan, Step, Task, Verb};
+use crate::engine::{Plan, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::live::credentials::approval::{Approval, Request};
@@ -278,7 +277,7 @@ fn require_chart_approval(
         .require(context, request)
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 struct WriteFiles {
     files: AttachedFiles,
     dir: PathBuf,
@@ -303,15 +302,10 @@ impl WriteFiles {
             return None;
         }
 
+        let copy = self.clone();
         let step = Step::changes(Verb::CREATE, &dir, "files that the profile refers to")
             .effects(effects)
-            .action(self.clone());
+            .then(move |_| copy.files.write(&copy.dir));
         Some(step)
-    }
-}
-
-impl Task for WriteFiles {
-    fn run(&self, _: &mut Execution<'_>) -> Result<()> {
-        self.files.write(&self.dir)
     }
 }

@@ -14,8 +14,7 @@ use super::{
 };
 use crate::chart::{ChartLocation, EmbeddedChart};
 use crate::context::Context;
-use crate::engine::execution::Execution;
-use crate::engine::{Step, Task};
+use crate::engine::Step;
 use crate::kube::objects::reference::ReferencedKind;
 use crate::kube::objects::{self, Kind};
 use crate::live::references;
@@ -145,7 +144,11 @@ impl Collected {
         }
 
         step.warnings.extend(warnings);
-        step.action(WriteAttachments { backup: Arc::clone(backup), attachments })
+        let backup = Arc::clone(backup);
+        step.then(move |_| {
+            let json = serde_json::to_vec(&attachments)?;
+            backup.repository.put(&backup.entry, FILE, &mut |file| Ok(file.write_all(&json)?))
+        })
     }
 }
 
@@ -179,18 +182,4 @@ fn requirements(volumes: &Volumes<'_>, fields: &Value) -> BTreeSet<String> {
         requirements.insert("the RabbitMQ Cluster Operator".to_owned());
     }
     requirements
-}
-
-#[derive(Debug)]
-struct WriteAttachments {
-    backup: Arc<Backup>,
-    attachments: Attachments,
-}
-
-impl Task for WriteAttachments {
-    fn run(&self, _: &mut Execution<'_>) -> Result<()> {
-        let Backup { repository, entry, .. } = &*self.backup;
-        let json = serde_json::to_vec(&self.attachments)?;
-        repository.put(entry, FILE, &mut |file| Ok(file.write_all(&json)?))
-    }
 }

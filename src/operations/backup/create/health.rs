@@ -8,7 +8,7 @@ use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
 use crate::diagnosis::health::{self, queue_faults};
 use crate::engine::execution::Execution;
 use crate::engine::health::LIMIT as SETTLING;
-use crate::engine::{ExpectedHealth, Plan, Step, Task, Verb, report, wait};
+use crate::engine::{ExpectedHealth, Plan, Step, Verb, report, wait};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::Live;
@@ -78,49 +78,39 @@ fn refusal(mut problem: Finding) -> Failure {
 
 /// The backup is already complete by this step, so any problem is only a warning.
 pub(super) fn check_afterwards(release: &Release) -> Step {
+    let expected = ExpectedHealth::of(release);
     Step::reads(Verb::CHECK, "the release's health", "members, alarms and queues on each broker")
-        .action(WarnOfProblems(ExpectedHealth::of(release)))
         .done("The release is healthy")
-}
-
-#[derive(Debug)]
-struct WarnOfProblems(ExpectedHealth);
-
-impl Task for WarnOfProblems {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let problem = self
-            .await_health(run)
-            .unwrap_or_else(|error| Some(format!("its health is unknown: {error:#}")));
-
-        if let Some(problem) = problem {
-            run.done_message = Some("The release needs attention".to_owned());
-            run.report.set(RemainingProblem(problem));
-        }
-        Ok(())
-    }
-}
-
-impl WarnOfProblems {
-    /// Gives the restarted brokers time to settle, and returns any problem that persists.
-    fn await_health(&self, run: &Execution<'_>) -> Result<Option<String>> {
-        let Plan { target, names, timeout, .. } = run.plan;
-        let query = HealthQuery { expected: &self.0, target, names, secrets: run.secrets };
-
-        let mut report = HealthReport::default();
-        wait::poll(run, SETTLING.min(*timeout), || {
-            report = query.fetch(&run.context.tools)?;
-            Ok(Some(report.problems.iter().all(is_alarm) && report.failed.is_empty()))
-        })?;
-
-        let problem = report.problems.iter().min_by_key(|problem| is_alarm(problem));
-        Ok(match (problem, report.failed.first()) {
-            (Some(problem), _) => Some(problem.title.clone()),
-            (None, Some(FailedRead { read, reason, .. })) => {
-                Some(format!("its health is unknown: `{read}`: {reason}"))
+        .then(move |run| {
+            let problem = await_health(run, &expected)
+                .unwrap_or_else(|error| Some(format!("its health is unknown: {error:#}")));
+            if let Some(problem) = problem {
+                run.done_message = Some("The release needs attention".to_owned());
+                run.report.set(RemainingProblem(problem));
             }
-            (None, None) => None,
+            Ok(())
         })
-    }
+}
+
+/// Gives the restarted brokers time to settle, and returns any problem that persists.
+fn await_health(run: &Execution<'_>, expected: &ExpectedHealth) -> Result<Option<String>> {
+    let Plan { target, names, timeout, .. } = run.plan;
+    let query = HealthQuery { expected, target, names, secrets: run.secrets };
+
+    let mut report = HealthReport::default();
+    wait::poll(run, SETTLING.min(*timeout), || {
+        report = query.fetch(&run.context.tools)?;
+        Ok(Some(report.problems.iter().all(is_alarm) && report.failed.is_empty()))
+    })?;
+
+    let problem = report.problems.iter().min_by_key(|problem| is_alarm(problem));
+    Ok(match (problem, report.failed.first()) {
+        (Some(problem), _) => Some(problem.title.clone()),
+        (None, Some(FailedRead { read, reason, .. })) => {
+            Some(format!("its health is unknown: `{read}`: {reason}"))
+        }
+        (None, None) => None,
+    })
 }
 
 struct RemainingProblem(String);

@@ -4,7 +4,7 @@ use std::slice;
 use std::sync::Arc;
 
 use super::health;
-use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
+use super::tasks::{self, CopyVolume};
 use super::watchdog::ArmWatchdogs;
 use crate::context::operation::OperationKind;
 use crate::engine::report::ready_line;
@@ -91,7 +91,7 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     let began = manifest.began;
     let prepare = Step::changes(Verb::OPEN, "the repository", backup.repository.to_string())
         .record(&release.target, move |journal| journal.failed_backup = Some(began))
-        .action(PrepareRepository { backup: Arc::clone(&backup), origin_file: origin_file(state) });
+        .action(tasks::prepare_repository(Arc::clone(&backup), origin_file(state)));
     let mut steps = vec![attachments.add_to(prepare, &backup)];
     steps.extend(mark_data(&volumes, &backup));
 
@@ -155,7 +155,7 @@ impl Copier<'_> {
         for (ordinal, pod) in self.backup.manifest.pods().iter().enumerate().rev() {
             let stop = Step::changes(Verb::STOP, pod, "once it's safe for the queues");
             let mut last_actions = Vec::from_iter(self.arm_watchdogs(slice::from_ref(pod)));
-            last_actions.push(CountMessages(pod.clone()).into());
+            last_actions.push(tasks::count_messages(pod.clone()));
 
             steps.push(self.offline.take_one(stop, pod, last_actions));
             steps.push(self.copy(ordinal));
@@ -173,7 +173,7 @@ impl Copier<'_> {
 
         let mut stop = Step::changes(Verb::STOP, &brokers, "after disconnecting all clients");
         stop.actions.extend(self.arm_watchdogs(&pods));
-        let mut last_actions = vec![CountMessages(pods[0].clone()).into()];
+        let mut last_actions = vec![tasks::count_messages(pods[0].clone())];
         last_actions.extend(holds.hold(target).map(Action::Do));
         let stop = self.offline.take_all(stop, last_actions);
 
@@ -283,7 +283,7 @@ fn write_manifest(backup: &Arc<Backup>, retention: &Retention) -> Step {
 
     Step::changes(Verb::WRITE, "the manifest", "records the checksums and completes the backup")
         .effects(kept)
-        .action(WriteManifest(Arc::clone(backup)))
+        .action(tasks::complete_backup(Arc::clone(backup)))
         .done(format!("Wrote backup {}", backup.entry.id))
 }
 
@@ -297,7 +297,7 @@ fn delete_earlier(backup: &Arc<Backup>, retention: Retention) -> Option<Step> {
     let backups = count(ids.len(), "old or incomplete backup");
     let step = Step::changes(Verb::DELETE, "earlier backups", "")
         .effects(vec![format!("{backups} will be deleted: {}", named(&ids))])
-        .action(DeleteBackups { repository: backup.repository.clone(), entries })
+        .action(tasks::delete_backups(backup.repository.clone(), entries))
         .done(format!("Deleted {backups}"));
     Some(step)
 }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use anyhow::{Result, ensure};
 
 use crate::chart::ResourceNames;
-use crate::engine::Task;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
+use crate::engine::{Action, Task};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -140,30 +140,21 @@ fn in_flight(queue: &CountedQueue, history: &[&CountedQueue]) -> u64 {
     by_rate.max(shrinkage.unwrap_or(0)).saturating_add(queue.unacked)
 }
 
-#[derive(Debug)]
-pub(super) struct PrepareRepository {
-    pub(super) backup: Arc<Backup>,
-    pub(super) origin_file: String,
-}
-
-impl Task for PrepareRepository {
-    fn run(&self, _: &mut Execution<'_>) -> Result<()> {
-        let Backup { repository, entry, .. } = &*self.backup;
+pub(super) fn prepare_repository(backup: Arc<Backup>, origin_file: String) -> Action {
+    Action::call(move |_| {
+        let Backup { repository, entry, .. } = &*backup;
         repository.prepare()?;
-        repository.put(entry, &self.origin_file, &mut |file| Ok(writeln!(file)?))
-    }
+        repository.put(entry, &origin_file, &mut |file| Ok(writeln!(file)?))
+    })
 }
 
 /// Runs the count on the pod that's about to stop.
-#[derive(Debug)]
-pub(super) struct CountMessages(pub(super) String);
-
-impl Task for CountMessages {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let counts = counts::fetch(run, &self.0)?;
-        run.report.output::<Results>().counts.push((self.0.clone(), counts));
+pub(super) fn count_messages(pod: String) -> Action {
+    Action::call(move |run| {
+        let counts = counts::fetch(run, &pod)?;
+        run.report.output::<Results>().counts.push((pod.clone(), counts));
         Ok(())
-    }
+    })
 }
 
 #[derive(Debug)]
@@ -228,12 +219,9 @@ impl CopyVolume {
 }
 
 /// Completes the backup, reads it back, and records it for `status` and `doctor`.
-#[derive(Debug)]
-pub(super) struct WriteManifest(pub(super) Arc<Backup>);
-
-impl Task for WriteManifest {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let Backup { repository, entry, manifest } = &*self.0;
+pub(super) fn complete_backup(backup: Arc<Backup>) -> Action {
+    Action::call(move |run| {
+        let Backup { repository, entry, manifest } = &*backup;
         let mut manifest = manifest.clone();
         run.report.output::<Results>().complete(&mut manifest);
 
@@ -254,19 +242,13 @@ impl Task for WriteManifest {
             results.warnings.push(format!("{problem}: {error:#}"));
         }
         Ok(())
-    }
+    })
 }
 
-#[derive(Debug)]
-pub(super) struct DeleteBackups {
-    pub(super) repository: Repository,
-    pub(super) entries: Vec<Entry>,
-}
-
-impl Task for DeleteBackups {
-    /// A failure is only a warning, since the new backup is complete and the next one can retry.
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        if let Err(error) = self.repository.delete(&self.entries) {
+/// A failure is only a warning, since the new backup is complete and the next one can retry.
+pub(super) fn delete_backups(repository: Repository, entries: Vec<Entry>) -> Action {
+    Action::call(move |run| {
+        if let Err(error) = repository.delete(&entries) {
             run.done_message = Some("Earlier backups were not deleted".to_owned());
             run.report
                 .output::<Results>()
@@ -274,5 +256,5 @@ impl Task for DeleteBackups {
                 .push(format!("could not delete earlier backups: {error:#}"));
         }
         Ok(())
-    }
+    })
 }

@@ -16,7 +16,7 @@ use crate::kube::{kubectl, objects};
 use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::system::secret::SecretKind;
-use tasks::{BootCopies, MarkVerified};
+use tasks::{BootCopies, mark_verified};
 
 pub(crate) mod image;
 pub(crate) mod scratch;
@@ -87,7 +87,7 @@ pub(crate) fn steps(
         .done("Started the copies, and every queue has a leader"),
     );
     steps.extend(Holds::new(&backup.manifest).release_step(target));
-    steps.push(counts::compare(backup).action(MarkVerified(Arc::clone(backup))));
+    steps.push(counts::compare(backup).action(mark_verified(Arc::clone(backup))));
     steps.push(delete_namespace(release));
     steps
 }

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail};
 use crate::chart::ResourceNames;
 use crate::engine::execution::{Execution, timed_out};
 use crate::engine::report::TaskOutput as _;
-use crate::engine::{Task, wait};
+use crate::engine::{Action, Task, wait};
 use crate::kube::helper_pod::Stage;
 use crate::kube::kubectl;
 use crate::kube::objects::pod::Pod;
@@ -108,17 +108,14 @@ fn await_leaders(run: &Execution<'_>, manifest: &Manifest, size: usize) -> Resul
 }
 
 /// Does nothing if messages were missing.
-#[derive(Debug)]
-pub(crate) struct MarkVerified(pub(super) Arc<Backup>);
-
-impl Task for MarkVerified {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+pub(super) fn mark_verified(backup: Arc<Backup>) -> Action {
+    Action::call(move |run| {
         // The repository may be read-only for this user.
         if !run.report.output::<CountComparison>().has_losses()
-            && let Err(error) = self.0.mark_verified(Timestamp(run.context.now().as_second()))
+            && let Err(error) = backup.mark_verified(Timestamp(run.context.now().as_second()))
         {
             run.progress.message(&format!("could not record the result: {error:#}"));
         }
         Ok(())
-    }
+    })
 }

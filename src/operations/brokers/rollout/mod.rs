@@ -49,7 +49,8 @@ pub(crate) enum Direction {
 impl Rollout {
     /// Adds the action that records how well the brokers serve now.
     pub(crate) fn measure(&self, step: Step, intended: Intended) -> Step {
-        step.action(Measure { release: self.release.clone(), intended })
+        let release = self.release.clone();
+        step.then(move |run| record_service_levels(run, &release, &intended))
     }
 
     /// Adds the action that keeps a new template from reaching the pods.
@@ -154,41 +155,36 @@ impl Task for Pace {
     }
 }
 
-#[derive(Debug)]
-struct Measure {
-    release: Release,
-    intended: Intended,
-}
+fn record_service_levels(
+    run: &mut Execution<'_>,
+    release: &Release,
+    intended: &Intended,
+) -> Result<()> {
+    let Release { target, names, .. } = release;
+    let earlier = run.journal().rollout;
+    let is_resumed = earlier.is_some();
+    let mut record = earlier.unwrap_or_default();
 
-impl Task for Measure {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let Release { target, names, .. } = &self.release;
-        let earlier = run.journal().rollout;
-        let is_resumed = earlier.is_some();
-        let mut record = earlier.unwrap_or_default();
-
-        // A broker that an earlier run restarted is still judged by how it served before that.
-        let mut pods = wait::observe(run, &names.pods)?.1;
-        if is_resumed {
-            pods.retain(|pod| record.is_untouched(pod));
-        } else {
-            let existing = pods.iter().filter(|pod| pod.exists());
-            record.pod_uids = existing.map(|pod| pod.uid.clone()).collect();
-        }
-
-        let running = pods.iter().filter(|pod| pod.is_running());
-        let running: Vec<String> = running.map(|pod| pod.name.clone()).collect();
-        let mut now =
-            regression::measure(&run.context.tools, &self.release, &running, run.secrets)?;
-        record.before.append(&mut now);
-
-        if !is_resumed {
-            pods.retain(|it| it.state != PodState::Ready && !record.before.contains_key(&it.name));
-            record.down = pods.into_iter().map(|pod| pod.name).collect();
-        }
-
-        record.intended.merge(&self.intended);
-        record.is_reversed = false;
-        run.record(&target.release, &|journal| journal.rollout = Some(record.clone()))
+    // A broker that an earlier run restarted is still judged by how it served before that.
+    let mut pods = wait::observe(run, &names.pods)?.1;
+    if is_resumed {
+        pods.retain(|pod| record.is_untouched(pod));
+    } else {
+        let existing = pods.iter().filter(|pod| pod.exists());
+        record.pod_uids = existing.map(|pod| pod.uid.clone()).collect();
     }
+
+    let running = pods.iter().filter(|pod| pod.is_running());
+    let running: Vec<String> = running.map(|pod| pod.name.clone()).collect();
+    let mut now = regression::measure(&run.context.tools, release, &running, run.secrets)?;
+    record.before.append(&mut now);
+
+    if !is_resumed {
+        pods.retain(|it| it.state != PodState::Ready && !record.before.contains_key(&it.name));
+        record.down = pods.into_iter().map(|pod| pod.name).collect();
+    }
+
+    record.intended.merge(intended);
+    record.is_reversed = false;
+    run.record(&target.release, &|journal| journal.rollout = Some(record.clone()))
 }

@@ -10,8 +10,8 @@ use strum::VariantArray;
 use super::{Direction, Rollout};
 use crate::engine::execution::Execution;
 use crate::engine::regression::{Intended, Judge, Regression, Verdict};
-use crate::engine::roll_call::{self, CheckApplications};
-use crate::engine::{Condition, Task, wait};
+use crate::engine::roll_call::{self, check_applications};
+use crate::engine::{Condition, Task as _, wait};
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::live::journal::{Operation, RolloutInProgress};
 use crate::live::state::{BrokerPod, BrokerSet, PodState};
@@ -222,7 +222,7 @@ impl Pacer<'_> {
 
         // This may prompt the user, so it comes before the checks whose results must be fresh.
         if self.rollout.direction != Direction::Back {
-            CheckApplications.run(run)?;
+            check_applications(run)?;
             self.recheck_tighter_limits(run)?;
         }
 

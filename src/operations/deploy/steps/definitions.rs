@@ -8,6 +8,7 @@ use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::definitions::{CheckedDefinitions, DefinitionsFile, Import};
 use crate::engine::execution::Execution;
+use crate::engine::run::run_action;
 use crate::engine::{Step, Task, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -15,7 +16,7 @@ use crate::kube::target::Target;
 use crate::live::refusals::require_ready_pod;
 use crate::operations::definitions::compare::{compare, fetch_pruning};
 use crate::operations::definitions::prune::Pruning;
-use crate::operations::definitions::tasks::{CompareDefinitions, VerifyDefinitions};
+use crate::operations::definitions::tasks::{compare_definitions, verify_definitions};
 use crate::operations::definitions::{backup, import, profile_file};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::request::ChangeRequest;
@@ -126,7 +127,7 @@ pub(crate) fn import_step(change: &ReleaseChange<'_>, import: &Import, prunes: b
 
     let step = import
         .step(target, &pod, prunes)
-        .action(VerifyDefinitions { definitions: import.definitions.clone(), pod })
+        .action(verify_definitions(import.definitions.clone(), pod))
         .done(done);
     let is_first_import = import.diff.is_none();
     if is_first_import { step.action(record_boot(change)) } else { step }
@@ -178,7 +179,7 @@ impl Task for LateImport {
             return Err(Failure::new(ErrorKind::Mismatch, message).hint(hint).into());
         }
 
-        CompareDefinitions { definitions: import.definitions, pod }.run(run)?;
+        run_action(run, &compare_definitions(import.definitions, pod))?;
         run.done_message = Some(format!("Imported and verified definitions: {}", import.summary));
         Ok(())
     }

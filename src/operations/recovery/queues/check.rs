@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::diagnosis::catalog::discarded;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
-use crate::engine::{Task, wait};
+use crate::engine::{Action, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::live::logs::{BrokerLog, LogReader};
 use crate::operations::recovery::take_over::list;
@@ -28,42 +28,31 @@ const LIMIT: Duration = Duration::from_secs(120);
 
 /// Counts queues and messages before the plan changes anything. If the broker doesn't respond, the
 /// recovery continues without the counts.
-#[derive(Debug)]
-pub(crate) struct CountQueueMessages {
-    /// A pod that is serving clients.
-    pub(crate) pod: String,
-}
-
-impl Task for CountQueueMessages {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let reply = run.run(&queues::list_with_counts(&run.plan.target, &self.pod))?;
+pub(crate) fn count_queue_messages(pod: String) -> Action {
+    Action::call(move |run| {
+        let reply = run.run(&queues::list_with_counts(&run.plan.target, &pod))?;
         let before = queues::read(&reply).ok().map(QueueOverview::from);
 
         let message = match &before {
             Some(QueueOverview { queues, messages, .. }) => {
                 format!("{}, {}", count(queues.len(), "queue"), count(*messages, "message"))
             }
-            None => format!("could not list the queues on {}", self.pod),
+            None => format!("could not list the queues on {pod}"),
         };
         run.progress.message(&message);
 
         run.report.output::<CountCheck>().before = before;
         Ok(())
-    }
+    })
 }
 
 /// Polls one broker until every queue has a leader. On timeout, the error lists the queues that
 /// don't.
-#[derive(Debug)]
-pub(crate) struct WaitForQueueLeaders {
-    pub(crate) pod: String,
-}
-
-impl Task for WaitForQueueLeaders {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+pub(crate) fn wait_for_queue_leaders(first_pod: String) -> Action {
+    Action::call(move |run| {
         let absent = &run.report.absent;
-        let mut pods = std::iter::once(&self.pod).chain(&run.plan.names.pods);
-        let pod = pods.find(|pod| !absent.contains(pod)).unwrap_or(&self.pod);
+        let mut pods = std::iter::once(&first_pod).chain(&run.plan.names.pods);
+        let pod = pods.find(|pod| !absent.contains(pod)).unwrap_or(&first_pod);
         let needs_absent = |queue: &&Queue| {
             let present = queue.members.iter().filter(|it| !absent.contains(&pod_of(it)));
             !queue.is_majority(present.count())
@@ -112,7 +101,7 @@ impl Task for WaitForQueueLeaders {
         counts.is_log_unread = logs.iter().any(|log| log.failed.is_some());
         counts.after = Some(overview);
         Ok(counts.require_no_unplanned_loss()?)
-    }
+    })
 }
 
 /// Describes the data that the brokers discarded at startup. After a full outage there is no earlier

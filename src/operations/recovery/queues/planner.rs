@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::brokers;
-use super::check::WaitForQueueLeaders;
-use super::repair::{RepairQueues, VerifyQueues};
+use super::check::wait_for_queue_leaders;
+use super::repair::{RepairQueues, verify_repairs};
 use crate::diagnosis::health::fetch::HealthReport;
 use crate::diagnosis::health::queue_faults::{self, FaultCause, QueueFault};
 use crate::engine::health::VerifyHealth;
@@ -123,9 +123,9 @@ pub(crate) fn repair_queues(
     }
     steps.push(
         Step::reads(Verb::CHECK, "all queues", "queries every broker for leaders and members")
-            .action(VerifyQueues(check))
+            .action(verify_repairs(check))
             .action(VerifyHealth::new(ExpectedHealth::of(release)))
-            .action(WaitForQueueLeaders { pod: first_pod.clone() }),
+            .action(wait_for_queue_leaders(first_pod.clone())),
     );
 
     let name = &release.profile.name;

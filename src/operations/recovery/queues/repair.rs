@@ -9,7 +9,7 @@ use super::planner::QueueCheck;
 use crate::chart::ResourceNames;
 use crate::diagnosis::health::fetch::HealthQuery;
 use crate::engine::execution::{CONTINUE, Execution};
-use crate::engine::{ExpectedHealth, Plan, Step, Task, Verb, wait};
+use crate::engine::{Action, ExpectedHealth, Plan, Step, Task, Verb, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -60,12 +60,8 @@ impl Task for RepairQueues {
 
 /// Polls a broker until there's nothing left to repair. Fails if queues or members are still down,
 /// or if their state is unknown.
-#[derive(Debug)]
-pub(crate) struct VerifyQueues(pub(crate) QueueCheck);
-
-impl Task for VerifyQueues {
-    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let Self(check) = self;
+pub(super) fn verify_repairs(check: QueueCheck) -> Action {
+    Action::call(move |run| {
         let pods = &run.plan.names.pods;
         let list_queues = queues::list(&run.plan.target, &pods[0]);
 
@@ -82,7 +78,7 @@ impl Task for VerifyQueues {
             Some(failure) => Err(failure.into()),
             None => Ok(()),
         }
-    }
+    })
 }
 
 /// Adds brokers that joined without data back to the stream coordinator, quorum queues and streams.
