@@ -8,10 +8,7 @@
 export(_Input) ->
     require_running(),
     Definitions = all_definitions(),
-    Sections =
-        [ [rabbit_json:encode(rabbit_data_coercion:to_binary(Key)), ":", encode_section(Value)]
-          || {Key, Value} <- maps:to_list(Definitions) ],
-    Json = iolist_to_binary(["{", lists:join(",", Sections), "}"]),
+    Json = mqctl_request:encode(Definitions),
 
     %% RabbitMQ 3.10 encodes invalid UTF-8 as U+FFFD, which would silently change a routing key.
     replacements(Json) =:= 0 orelse
@@ -19,22 +16,6 @@ export(_Input) ->
     mqctl_errors:fail(
       "RabbitMQ cannot export its definitions: a name or routing key is not valid UTF-8"),
     {json, Json}.
-
-
-%% The encoder's intermediate lists take several times the memory of the definitions, so it gets a
-%% few entries at a time.
-encode_section([#{} | _] = Entries) -> ["[", encode_entries(Entries), "]"];
-encode_section(Value) -> rabbit_json:encode(Value).
-
-
-encode_entries(Entries) ->
-    Batch = lists:sublist(Entries, 200),
-    Array = iolist_to_binary(rabbit_json:encode(Batch)),
-    WithoutBrackets = binary:part(Array, 1, byte_size(Array) - 2),
-    case lists:nthtail(length(Batch), Entries) of
-        [] -> [WithoutBrackets];
-        Rest -> [WithoutBrackets, "," | encode_entries(Rest)]
-    end.
 
 
 all_definitions() ->

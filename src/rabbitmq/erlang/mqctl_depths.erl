@@ -13,7 +13,7 @@
 -spec select(binary() | map()) -> map().
 select(<<"none">> = Selection) ->
     #{selection => Selection, count => 0, records => #{}, asked => []};
-select(Selection) when Selection =:= <<"active">>; Selection =:= <<"notable">> ->
+select(Selection) when is_binary(Selection) ->
     mqctl_queues:with_room_for_all(fun() -> without_idle(candidates(Selection)) end);
 select(Selection) ->
     candidates(Selection).
@@ -46,7 +46,9 @@ candidates(Selection) ->
 
 
 %% On a large broker, most queues are idle. Only their names are kept, in case they become active
-%% during the sample.
+%% during the sample. A list of all queues also needs their types.
+without_idle(#{selection := <<"all">>, records := Records, asked := Asked} = Candidates) ->
+    Candidates#{records := maps:with(Asked, Records), all => names_and_types(Records)};
 without_idle(#{selection := Selection, records := Records, asked := Asked} = Candidates) ->
     Configured = lists:append([ configured(Records) || Selection =:= <<"notable">> ]),
     Kept = maps:with(Asked ++ Configured ++ active_in_statistics(), Records),
@@ -130,18 +132,16 @@ listed(#{records := Records}, _After) ->
 
 
 -spec describe(map(), map(), map()) -> [map()].
+describe(#{all := All}, Before, After) ->
+    rows(All, Before, After);
+describe(#{selection := <<"active">>, listed := Selected}, Before, After) ->
+    rows(names_and_types(Selected), Before, After);
 describe(#{selection := Selection, listed := Selected}, Before, After) ->
-    HasDetails = Selection =/= <<"active">> andalso Selection =/= <<"all">>,
-    Rows = rows(Selected, Before, After),
-    case HasDetails of
-        true ->
-            Queues = maps:values(Selected),
-            Known = lists:zipwith(fun maps:merge/2, Rows, configurations(Queues)),
-            [ maps:merge(Row, details(Queue, Row, is_map(Selection)))
-              || {Queue, Row} <- lists:zip(Queues, Known) ];
-        false ->
-            Rows
-    end.
+    Queues = maps:values(Selected),
+    Rows = rows(names_and_types(Selected), Before, After),
+    Known = lists:zipwith(fun maps:merge/2, Rows, configurations(Queues)),
+    [ maps:merge(Row, details(Queue, Row, is_map(Selection)))
+      || {Queue, Row} <- lists:zip(Queues, Known) ].
 
 
 %% One search covers the arguments and both policies. Quorum queues have a delivery limit by
@@ -160,11 +160,20 @@ configured(Records) ->
     end.
 
 
-rows(Records, Before, After) ->
-    {Names, Queues} = {maps:keys(Records), maps:values(Records)},
+names_and_types(Records) ->
+    Queues = maps:values(Records),
     Types = mqctl_columns:once_per_key(fun(Queue) -> mqctl_queues:type(Queue) end,
                                        lists:map(fun amqqueue:get_type/1, Queues),
                                        Queues),
+    lists:zip(maps:keys(Records), Types).
+
+
+%% Columns for all queues at once would make the heap grow, and the VM keeps the old heaps around.
+rows(Queues, Before, After) when length(Queues) > 1000 ->
+    {First, Rest} = lists:split(1000, Queues),
+    rows(First, Before, After) ++ rows(Rest, Before, After);
+rows(Queues, Before, After) ->
+    {Names, Types} = lists:unzip(Queues),
     Answers = maps:from_list(mqctl_columns:match(maps:to_list(After),
                                                  {{'$1', {'$2', '_'}}, [], [{{'$1', '$2'}}]})),
     Counts = mqctl_columns:lookup(Names, maps:merge(recent_counts(Names), Answers), null),

@@ -1,7 +1,7 @@
 %% The broker's end of a call: JSON in, one line out.
 -module(mqctl_request).
 
--export([answer_each/4]).
+-export([answer_each/4, encode/1]).
 
 %% `input` is gzipped JSON. A request with `only_if_running` must come last, because answers are
 %% identified by their position.
@@ -94,5 +94,28 @@ rename_field(_Key, Value, Names) ->
     rename(Value, Names).
 
 
-encode({json, Json}) -> Json;
-encode(Result) -> iolist_to_binary(rabbit_json:encode(Result)).
+-spec encode(term()) -> binary().
+encode({json, Json}) ->
+    Json;
+encode(Result) when is_map(Result) ->
+    Fields = [ [rabbit_json:encode(rabbit_data_coercion:to_binary(Key)), ":", encode_field(Value)]
+               || {Key, Value} <- maps:to_list(Result) ],
+    iolist_to_binary(["{", lists:join(",", Fields), "}"]);
+encode(Result) ->
+    iolist_to_binary(rabbit_json:encode(Result)).
+
+
+%% The encoder's intermediate lists take several times the memory of its input, so it gets a few
+%% entries at a time.
+encode_field([#{} | _] = Entries) -> ["[", encode_entries(Entries), "]"];
+encode_field(Value) -> rabbit_json:encode(Value).
+
+
+encode_entries(Entries) ->
+    Batch = lists:sublist(Entries, 200),
+    Array = iolist_to_binary(rabbit_json:encode(Batch)),
+    WithoutBrackets = binary:part(Array, 1, byte_size(Array) - 2),
+    case lists:nthtail(length(Batch), Entries) of
+        [] -> [WithoutBrackets];
+        Rest -> [WithoutBrackets, "," | encode_entries(Rest)]
+    end.
