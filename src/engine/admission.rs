@@ -14,6 +14,7 @@ use crate::live::preview::admission::{self, Verdict};
 use crate::live::refusals::refusal;
 use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
+use crate::system::parallel;
 use crate::text::mqctl;
 use crate::text::printable::one_line;
 
@@ -61,12 +62,13 @@ impl Replacement {
         plan: &mut Plan,
         revisions: &[Option<RenderedRelease>],
     ) -> Result<()> {
-        let judge = |next| admission::of_replacement(&context.tools, &plan.target, next);
-        let verdicts = revisions.iter().map(|revision| match revision {
+        let judge =
+            |next: Option<&[_]>| admission::of_replacement(&context.tools, &plan.target, next);
+        let verdicts = parallel::map(revisions, usize::MAX, |revision| match revision {
             Some(next) => judge(Some(next.objects())),
             None => Verdict::Unchecked("Helm couldn't render the chart".to_owned()),
         });
-        let verdict = verdicts.max().unwrap_or_else(|| judge(None));
+        let verdict = verdicts.into_iter().max().unwrap_or_else(|| judge(None));
         context.stop_if_interrupted()?;
 
         let (warning, reason) = match verdict {

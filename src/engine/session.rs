@@ -195,9 +195,14 @@ impl Context {
             plan.request_timeout(timeout);
         }
 
-        gate::check_all(self, &mut plan, secrets)?;
+        let unchecked = plan.clone();
+        let (dead_letter_warning, admitted) = parallel::both(
+            || dead_letters::fetch_warning(self, &unchecked),
+            || gate::check_all(self, &mut plan, secrets),
+        );
+        admitted?;
         guard::check_all(self, &mut plan)?;
-        dead_letters::add_warning(self, &mut plan)?;
+        plan.warnings.extend(dead_letter_warning?);
         chart_review::add_to(self, &mut plan)?;
         Ok(plan)
     }

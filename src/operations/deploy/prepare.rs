@@ -55,7 +55,7 @@ use crate::profile::{Profile, Release, unexpanded};
 use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::system::secret::MIN_SECRET_LENGTH;
 use crate::system::timestamp::Timestamp;
-use crate::system::{git, sops};
+use crate::system::{git, parallel, sops};
 use crate::text::{Text, mqctl};
 use crate::ui::output;
 
@@ -269,8 +269,10 @@ fn plan_request(
     // Render the next revision. Helm may fail because of objects that mqctl can adopt, so check for
     // those before reporting its error.
     let definitions = DefinitionsFile::readable(profile);
-    let preview =
-        ChangePreview::fetch(context, request, mode == Mode::Preview, definitions.as_ref());
+    let (cluster_warnings, preview) = parallel::both(
+        || check_cluster(context, request),
+        || ChangePreview::fetch(context, request, mode == Mode::Preview, definitions.as_ref()),
+    );
     if let Some(plan) = prerequisites::adoption(context, request, &preview)? {
         return Ok(PlannedChange::Prerequisite(Box::new(plan)));
     }
@@ -330,7 +332,7 @@ fn plan_request(
     outline.warnings.extend(access.warnings);
     outline.warnings.extend(check_open_users(context, &change, objects)?);
     outline.warnings.extend(release.rehearsal_warning());
-    outline.warnings.extend(check_cluster(context, request).into_iter().map(Text::from));
+    outline.warnings.extend(cluster_warnings.into_iter().map(Text::from));
     outline.warnings.extend(check_namespace(context, request));
 
     let dead = dead_values::find(&context.tools, profile, &request.credentials.secrets);
