@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::figure;
+use super::recovery_time::median;
 use crate::families::plain_helm;
 use crate::harness::environment::{BITNAMI_IMAGE, Helm};
 use crate::harness::family::Family;
@@ -22,8 +23,13 @@ pub(super) fn tests() -> Vec<Test> {
                 shop::python(world, include_str!("backlog.py"));
             }
 
-            let reference = downtime(world, &[&["stop", NAME, "--yes"], &["start", NAME, "--yes"]]);
             let seconds = downtime(world, &[&SWITCH]);
+
+            // On the old chart, the reference would jump by a whole period of its readiness probe.
+            let stop_and_start =
+                |_| downtime(world, &[&["stop", NAME, "--yes"], &["start", NAME, "--yes"]]);
+            let reference = median((0..3).map(stop_and_start).collect());
+
             let what = format!("downtime of a chart switch vs. `stop` and `start`, {backlog}");
             figure(&what, 1.25, seconds, reference);
         })
