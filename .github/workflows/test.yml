@@ -32,4 +32,4 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: cargo test --locked
+      - run: MQCTL_EVERY_KILL=true cargo test --locked --tests --test sweeps

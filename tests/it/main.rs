@@ -35,7 +35,6 @@ mod execute;
 mod expose;
 mod fixtures;
 mod harness;
-mod hazards;
 mod init;
 mod install;
 mod lifecycle;

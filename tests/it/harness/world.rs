@@ -28,7 +28,7 @@ static CHART_DIGEST: LazyLock<String> =
 /// The default test profile.
 pub const PROFILE: &str = "format: 1\nnamespace: rabbitmq\n";
 
-const STAND_IN: &str = env!("CARGO_BIN_EXE_stand-in");
+static STAND_IN: LazyLock<PathBuf> = LazyLock::new(|| program::build("--stand-in"));
 
 /// Creates environments.
 impl World {
@@ -116,7 +116,7 @@ impl World {
 
     /// Adds a fake program with this name.
     pub fn program(&self, name: &str) {
-        symlink(STAND_IN, self.path("bin").join(name)).unwrap();
+        symlink(&*STAND_IN, self.path("bin").join(name)).unwrap();
     }
 
     pub fn write(&self, file: &str, text: &str) {
@@ -333,6 +333,8 @@ impl World {
 
     /// Kills a command before and after each of its changes, each time in a new world, and then
     /// calls `check`. If nothing is written between two changes, their shared state is checked once.
+    ///
+    /// Unless `MQCTL_EVERY_KILL` is set, as it is in `tests/run`, this only tries the middle change.
     pub fn after_each_kill(new: impl Fn() -> Self, args: &[&str], check: impl Fn(&Self)) {
         Self::after_each_kill_before_exit(0, new, args, check);
     }
@@ -347,8 +349,9 @@ impl World {
         let changes = new().run(args).assert_exit(code).plan_changes().len();
         assert!(changes > 0, "{args:?} changes nothing");
 
+        let tries_all = std::env::var_os("MQCTL_EVERY_KILL").is_some();
         let mut seen = BTreeSet::new();
-        for change in 0..changes {
+        for change in (0..changes).filter(|change| tries_all || *change == changes / 2) {
             for (moment, done) in [("kill/before", change), ("kill/after", change + 1)] {
                 let world = new();
                 let killed = world.run_killed(moment, &change.to_string(), args);

@@ -3,19 +3,15 @@
 //! A transcript tests one command in the states its author thought of. This table catches the
 //! states they overlooked. [`commands`] defines the rows, and [`states`] the columns.
 
-mod calls;
-mod commands;
-mod states;
-mod sweeps;
-
-use commands::{Access, Row};
 use serde_json::Value;
 use stand_in::Call;
-use states::Hazard;
 
+use crate::calls;
+use crate::commands::{self, Access, CONFIRM, Row};
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, with_next_manifest};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
+use crate::states::{self, Hazard};
 
 macro_rules! columns {
     ($($hazard:ident),* $(,)?) => {$(
@@ -80,8 +76,6 @@ fn without_a_hazard_each_command_does_its_work_only_with_consent() {
     }
     assert!(violations.is_empty(), "{}", violations.join("\n\n"));
 }
-
-const CONFIRM: [&str; 3] = ["--yes", "--confirm", "prodmq"];
 
 fn check_all_commands(hazard: &Hazard) {
     let rows = commands::all();

@@ -5,9 +5,8 @@ use std::fs;
 use serde_json::{Value, json};
 use stand_in::Call;
 
-use super::calls;
-use super::commands::SCALE_DOWN;
-use super::commands::{SIDE_BY_SIDE, SWITCH};
+use crate::calls;
+use crate::commands::{SCALE_DOWN, SIDE_BY_SIDE, SWITCH};
 use crate::fixtures::admission::{OVER_LIMIT, deny_pods};
 use crate::fixtures::backups::restore_interrupted_at;
 use crate::fixtures::charts::with_operator_names;

@@ -66,6 +66,8 @@ impl Row {
     }
 }
 
+pub(super) const CONFIRM: [&str; 3] = ["--yes", "--confirm", "prodmq"];
+
 /// The flag only tells this row apart from the other upgrade.
 pub(super) const SCALE_DOWN: &str = "upgrade prodmq --namespace rabbitmq";
 pub(super) const SWITCH: &str = "migrate prodmq --chart builtin";

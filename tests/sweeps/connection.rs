@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use regex::Regex;
 use serde_json::Value;
 
-use super::CONFIRM;
-use super::commands::{self, Access, Row};
+use crate::commands::{self, Access, CONFIRM, Row};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
