@@ -535,6 +535,7 @@ mod tests {
             "message": "0/3 nodes are available",
         });
         let lacks_secret = waits("CreateContainerConfigError", "secret \"q\" not found");
+        let has_stopped = json!({"name": "rabbitmq", "state": {"terminated": {"exitCode": 0}}});
         let cases = [
             (json!({"conditions": [unscheduled]}), "cannot be scheduled: 0/3 nodes are available"),
             (
@@ -558,6 +559,7 @@ mod tests {
             ),
             (json!({"containerStatuses": [runs(false)]}), "starting"),
             (json!({"containerStatuses": [runs(true)]}), "ready"),
+            (json!({"containerStatuses": [has_stopped]}), "restarting"),
             (json!({}), "scheduled"),
         ];
 

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::causes::crashed;
 use super::findings::{at, boots};
 use crate::fixtures::brokers::{recorded_log, with_pod_prefix};
+use crate::fixtures::charts::{external_release, use_external_chart};
 use crate::fixtures::cluster::{edit_object, now_as_rfc3339};
 use crate::fixtures::recordings::recorded_scenario;
 use crate::fixtures::releases::unmanaged_release;
@@ -105,13 +106,17 @@ fn mentions_an_error_of_a_running_broker_only_if_it_repeats() {
 /// Plain manifests, whose last broker keeps exiting with this log.
 pub(super) fn failing(log: &str) -> World {
     let world = unmanaged_release();
+    keep_exiting(&world, log);
+    world
+}
+
+fn keep_exiting(world: &World, log: &str) {
     let status = json!({"containerStatuses": [{
         "name": "rabbitmq", "restartCount": 3, "state": {"terminated": {"exitCode": 1}},
     }]});
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &status));
     world.write("cluster/probe.prodmq-2", "");
     world.write("cluster/log.prodmq-2", &with_pod_prefix("prodmq-2", log));
-    world
 }
 
 #[test]
@@ -233,10 +238,7 @@ fn after_helm(description: &str, edit: impl FnOnce(&mut Value, &mut Value)) -> S
             "config": {"edition": number, "word": secret["stringData"]["word"]},
             "manifest": format!("---\n{set}\n---\n{secret}\n"),
         });
-        let mut stored = objects::named("Secret", &format!("sh.helm.release.v1.prodmq.v{number}"));
-        stored["metadata"]["labels"] = json!({"owner": "helm", "version": number});
-        stored["data"] = json!({"release": objects::base64(&objects::base64(&record.to_string()))});
-        stored
+        stored_record(number, &record)
     });
     let list = json!({"kind": "List", "items": items}).to_string();
     world.respond("kubectl * get secrets --selector owner=helm*", 0, &list, "");
@@ -244,6 +246,41 @@ fn after_helm(description: &str, edit: impl FnOnce(&mut Value, &mut Value)) -> S
     let page = world.run(&["doctor"]).assert_exit(4).stdout;
     assert!(page.contains("Helm revision 1 to 2") && !page.contains("Canary"), "{page}");
     page
+}
+
+fn stored_record(number: &str, record: &Value) -> Value {
+    let mut stored = objects::named("Secret", &format!("sh.helm.release.v1.prodmq.v{number}"));
+    stored["metadata"]["labels"] = json!({"owner": "helm", "version": number});
+    stored["data"] = json!({"release": objects::base64(&objects::base64(&record.to_string()))});
+    stored
+}
+
+#[test]
+fn a_force_boot_is_only_the_last_change_while_it_is_still_set() {
+    for (is_forced, is_shown) in [([false, true, false], false), ([false, false, true], true)] {
+        let world = World::installed();
+        use_external_chart(&world, "bitnami", "");
+        edit_object(&world, "release", |release| {
+            *release = external_release("16.0.14");
+            release["revision"] = json!("3");
+        });
+        keep_exiting(&world, "no luck");
+
+        let items = ["1", "2", "3"].into_iter().zip(is_forced).map(|(number, is_forced)| {
+            let status = if number == "3" { "deployed" } else { "superseded" };
+            let record = json!({
+                "name": "prodmq", "info": {"status": status, "last_deployed": now_as_rfc3339()},
+                "chart": {"metadata": {"name": "rabbitmq", "version": "16.0.14"}},
+                "config": {"clustering": {"forceBoot": is_forced}},
+            });
+            stored_record(number, &record)
+        });
+        let list = json!({"kind": "List", "items": items.collect::<Value>()}).to_string();
+        world.respond("kubectl * get secrets --selector owner=helm*", 0, &list, "");
+
+        let page = world.run(&["doctor", "prodmq"]).assert_exit(4).stdout;
+        assert_eq!(page.contains("Helm revision 2 to 3"), is_shown, "{page}");
+    }
 }
 
 #[test]

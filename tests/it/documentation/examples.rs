@@ -131,9 +131,19 @@ fn pages() -> impl Iterator<Item = (String, String)> {
 #[test]
 fn documented_commands_work() {
     // Not every machine has jq, so the next test covers its filters.
-    let jq = Regex::new(r"\| jq .*").unwrap();
-    let failed: Vec<String> =
-        pages().flat_map(|(file, text)| run_page(&file, &jq.replace_all(&text, "| cat"))).collect();
+    let jq = &Regex::new(r"\| jq .*").unwrap();
+    let pages: Vec<_> = pages().collect();
+
+    // One page after another would take longer than all other tests of this topic.
+    let failed: Vec<String> = std::thread::scope(|scope| {
+        let run =
+            move |(file, text): &(String, String)| run_page(file, &jq.replace_all(text, "| cat"));
+        let parts = pages.chunks(pages.len().div_ceil(3));
+        let threads: Vec<_> = parts
+            .map(|part| scope.spawn(move || part.iter().flat_map(run).collect::<Vec<_>>()))
+            .collect();
+        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+    });
     assert!(failed.is_empty(), "{failed:#?}");
 }
 
