@@ -19,6 +19,7 @@
 mod calls;
 mod commands;
 mod connection;
+mod failed_reads;
 mod hazards;
 mod interruptions;
 mod states;

@@ -2,6 +2,7 @@
 //! diagnosis may only use those listed after it, and commands may not use each other.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use syn::visit::{self, Visit};
 
@@ -67,6 +68,9 @@ impl<'ast> Visit<'ast> for Imports {
     }
 }
 
+static IMPORTS: LazyLock<Vec<(CratePath, CratePath)>> =
+    LazyLock::new(|| imports_in(&Path::new(program::REPOSITORY).join("src"), &[]));
+
 /// Every import under `dir`, as the importing module and the imported path.
 fn imports_in(dir: &Path, parent: &[String]) -> Vec<(CratePath, CratePath)> {
     let mut all = Vec::new();
@@ -98,8 +102,8 @@ fn violations(parent: &[&str], is_allowed: impl Fn(&str, &str) -> bool) -> Vec<S
 
     let mut found = Vec::new();
     let mut checked = 0;
-    for (module, imported) in imports_in(&Path::new(program::REPOSITORY).join("src"), &[]) {
-        let (Some(from), Some(to)) = (child_of(&module), child_of(&imported)) else { continue };
+    for (module, imported) in &*IMPORTS {
+        let (Some(from), Some(to)) = (child_of(module), child_of(imported)) else { continue };
         checked += 1;
         if from != to && !is_allowed(&from, &to) {
             found.push(format!("{} imports {}", module.join("::"), imported.join("::")));

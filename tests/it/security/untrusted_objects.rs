@@ -207,9 +207,12 @@ fn a_lease_cannot_make_mqctl_wait_for_years() {
     let world = World::installed();
     world.object("lease.prodmq-mqctl", &lease);
 
+    // A renewal ends the wait, so that the test doesn't have to sit it out.
+    let read = "kubectl * json lease/prodmq-mqctl";
+    world.respond_once(read, &lease.to_string());
     let mut renewed = lease;
     renewed["metadata"]["resourceVersion"] = "8".into();
-    world.respond("kubectl * json lease/prodmq-mqctl", 0, &renewed.to_string(), "");
+    world.respond(read, 0, &renewed.to_string(), "");
 
     let run = world.run(&["stop", "prodmq", "--yes"]);
     assert!(run.stderr.contains("waiting up to 120 s"), "{run}");
