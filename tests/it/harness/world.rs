@@ -200,6 +200,7 @@ impl World {
     }
 
     /// Makes all matching commands succeed with this output, without a final newline.
+    #[allow(dead_code, reason = "only the sweeps use it")]
     pub fn respond_verbatim(&self, pattern: &str, stdout: &str) {
         self.add_rule(pattern, Some(Reply { stdout: stdout.to_owned(), ..reply(0, "", "") }), None);
     }
