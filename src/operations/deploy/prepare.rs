@@ -165,10 +165,12 @@ pub(crate) fn prepare_for(
     pending_release::require_no_running_helm(release, &state, context.now())?;
     let operation = context.operation.as_ref();
     let upgrades = state.release.is_present() && !opt_ins.without_chart;
-    if upgrades && mode != Mode::Preview && operation.is_some_and(OperationKind::deploys) {
-        if let Some(plan) = upgrade_path::await_rollout(release, &state) {
-            return Ok(PreparedPlan::prerequisite(plan, local));
-        }
+    if upgrades
+        && mode != Mode::Preview
+        && operation.is_some_and(OperationKind::deploys)
+        && let Some(plan) = upgrade_path::await_rollout(release, &state)
+    {
+        return Ok(PreparedPlan::prerequisite(plan, local));
     }
 
     // During a migration, the variables would describe the old release.
