@@ -92,6 +92,11 @@ pub(super) fn stops_one_broker(call: &Call) -> bool {
     restarts || call.function() == Some("mqctl_backup:stop")
 }
 
+/// After this call, no broker is meant to keep serving.
+pub(super) fn announces_full_stop(call: &Call) -> bool {
+    call.verb() == "annotate" && call.has("mqctl/stopping=true")
+}
+
 pub(super) fn destroys(call: &Call) -> bool {
     let deletes_claim = call.verb() == "delete" && call.fits("* persistentvolumeclaim*");
     let functions = [

@@ -346,6 +346,7 @@ fn needs_every_broker(cause: fn(&World)) -> Hazard {
     Hazard {
         cause,
         is_harmful: calls::stops_one_broker,
+        is_remedy: calls::announces_full_stop,
         yields_to_release_name: false,
         ..Hazard::default()
     }
