@@ -48,6 +48,8 @@ pub(super) struct MajorityGuard {
     /// The plan itself waits for brokers that aren't ready yet, so only the check before each stop
     /// can judge the queues.
     may_be_booting: bool,
+    /// The same goes for members that are still catching up on a broker that is ready.
+    may_be_catching_up: bool,
     /// Whether to warn about streams that get a new leader. Some plans do that themselves.
     warns: bool,
 }
@@ -69,6 +71,7 @@ impl MajorityGuard {
             are_all_ready: live.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
                 && live.names().pods.iter().all(is_ready),
             may_be_booting,
+            may_be_catching_up: false,
             warns: false,
         }
     }
@@ -115,7 +118,9 @@ impl Guard for MajorityGuard {
 
         let cluster = fetch_queues(context, &self.release, self.ready_pod.as_deref())?
             .map_err(|reason| unreadable_queues(&self.release.profile, &reason))?;
-        self.require_majorities(&cluster)?;
+        if !self.may_be_catching_up {
+            self.require_majorities(&cluster)?;
+        }
 
         if !self.warns {
             return Ok(Vec::new());
@@ -129,13 +134,13 @@ pub(crate) fn require_intact(live: &Live, pods: &[&str]) -> Arc<dyn Guard> {
     Arc::new(MajorityGuard::new(live, pods, SmallQueues::Pause, true))
 }
 
-/// The guard for a restart. If it `is_resumed`, the broker that went last may still be booting.
+/// The guard for a restart. If it `is_resumed`, the broker that went last may not be back yet.
 pub(super) fn require_spare_broker(live: &Live, pods: &[&str], is_resumed: bool) -> Arc<dyn Guard> {
     // With fewer than three brokers every restart interrupts the queues, so a refusal would protect
     // nothing.
     let small_queues = if live.size() >= 3 { SmallQueues::Refuse } else { SmallQueues::Pause };
     let guard = MajorityGuard::new(live, pods, small_queues, is_resumed);
-    Arc::new(MajorityGuard { warns: true, ..guard })
+    Arc::new(MajorityGuard { may_be_catching_up: is_resumed, warns: true, ..guard })
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -188,6 +188,23 @@ fn stops_restarting_if_a_member_does_not_return() {
 }
 
 #[test]
+fn a_resumed_restart_waits_for_members_that_are_catching_up() {
+    let world = World::installed();
+    let lagging =
+        queue_listing(&[0, 1, 2], &[queue_with_members("orders", "quorum", &[0, 1, 2], &[0, 1])]);
+    world.respond(&LIST_QUEUES.replace("exec *", "exec * prodmq-1 *"), 0, &lagging, "");
+    let world = with_queues(world);
+    let impatient = ["restart", "prodmq", "--yes", "--timeout", "1s"];
+    world.run(&impatient).assert_exit(75);
+
+    // Now every broker reports it, which would get a new restart refused.
+    world.respond_first(LIST_QUEUES, &lagging);
+    let run = world.run(&impatient).assert_exit(75);
+    assert!(run.stderr.contains("no majority without `prodmq-1`: `orders`"), "{run}");
+    assert!(deleted_pods(&run).is_empty());
+}
+
+#[test]
 fn next_run_restarts_only_the_remaining_brokers() {
     World::after_each_kill(
         || with_queues(World::installed()),
