@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::harness::amqp::{Broker, Kind};
 use crate::harness::family::Family;
 use crate::harness::messages::MESSAGES;
-use crate::harness::outage::BOOT;
+use crate::harness::outage::{BOOT, ready};
 use crate::harness::running::RunResult;
 use crate::harness::world::{NAME, World, merge};
 
@@ -99,6 +99,24 @@ pub(crate) fn install_empty(world: &World, family: Family, values: &Value) {
         namespace.object("statefulset", NAME)["status"]["readyReplicas"]
             == world.profile["replicas"]
     });
+    until_setup_is_over(world);
+}
+
+/// On a blank volume, Bitnami's image boots RabbitMQ once to set the password. The chart's default
+/// probe takes that broker for ready, although it's about to stop.
+pub(crate) fn until_setup_is_over(world: &World) {
+    let script = "! pgrep setup.sh && rabbitmqctl await_startup";
+
+    for pod in world.brokers() {
+        world.namespace.until("the image's setup is over", BOOT, |namespace| {
+            let state = namespace.object("pod", pod);
+            let image = state["spec"]["containers"][0]["image"].as_str().unwrap_or_default();
+            let mut exec = namespace.command(&["exec", pod, "--", "sh", "-c", script]);
+
+            !image.contains("bitnami")
+                || (exec.output().expect("kubectl starts").status.success() && ready(&state))
+        });
+    }
 }
 
 /// Runs `init --from-release` for a profile of this name.

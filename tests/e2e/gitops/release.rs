@@ -55,6 +55,7 @@ impl<'a> Release<'a> {
     pub(super) fn deploy(world: &'a World, controller: &Controller, objects: &[Value]) -> Self {
         controller.namespace.apply(objects);
         until_rolled_out(world);
+        plain_helm::until_setup_is_over(world);
         Self { world, ledger: Ledger::open(world), claims: world.namespace.claim_ids() }
     }
 
