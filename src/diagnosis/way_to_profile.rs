@@ -110,7 +110,7 @@ pub(crate) fn side_by_side(argument: &str) -> Fix {
 
 /// The steps that remain once the profile for an adoption is written.
 pub(crate) fn adoption(profile: &str, state: &ClusterState) -> Fix {
-    let syncs = state.sync_marks();
+    let syncs = state.sync_objects();
     let statement = (!syncs.is_empty()).then_some("--gitops-paused");
     let install = mqctl!["install", profile, "--adopt-objects"].args(statement);
 

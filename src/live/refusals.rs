@@ -130,7 +130,7 @@ pub(super) fn require_supported_version(state: &ClusterState) -> Result<(), Fail
 /// The error for a command that needs a Helm release, if there's none because Argo CD or Flux
 /// deploys the objects.
 pub(crate) fn deployed_from_git(state: &ClusterState, profile: &str) -> Option<Failure> {
-    let sync = state.sync_marks().pop().filter(|_| state.release.is_missing())?;
+    let sync = state.sync_objects().pop().filter(|_| state.release.is_missing())?;
     let failure =
         refusal(ErrorCode::GitOps, &format!("{sync} manages this release, so change it in Git"))
             .hint(mqctl!["export", profile, "values"].comment("prints the values to commit"))

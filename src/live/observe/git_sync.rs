@@ -20,7 +20,12 @@ use crate::live::state::ClusterState;
 impl ClusterState {
     /// The Argo CD and Flux objects that have left their mark on the release. There's only more
     /// than one while a team moves from one tool to the other.
-    pub(crate) fn sync_marks(&self) -> Vec<SyncObject> {
+    pub(crate) fn sync_objects(&self) -> Vec<SyncObject> {
+        // A mark only suggests the namespace, so what was looked up comes first.
+        if !self.git_syncs.is_empty() {
+            return self.git_syncs.iter().map(|sync| sync.object.clone()).collect();
+        }
+
         let Some((_, applied)) = self.applied_object() else { return Vec::new() };
 
         // A StatefulSet loses its field managers when it's deleted, but the Service still has them.
@@ -64,7 +69,7 @@ pub(super) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Res
     };
 
     let mut syncs = Vec::new();
-    for mut object in state.sync_marks() {
+    for mut object in state.sync_objects() {
         // mqctl must be able to resume whatever it suspended for this release.
         let mut found = candidates(tools, target, &object);
         found.retain(|it| {

@@ -137,7 +137,7 @@ pub struct ClusterState {
     /// The StatefulSet's name in the deployed release, if the profile has a different one.
     pub renamed_from: Option<String>,
     /// The Argo CD or Flux objects that manage the release. `status` and `doctor` only need
-    /// `sync_marks`.
+    /// `sync_objects`.
     pub git_syncs: Vec<GitSync>,
 
     /// `Unknown` if the query skipped Helm, or if the call failed in `status` or `doctor`.

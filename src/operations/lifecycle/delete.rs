@@ -94,7 +94,7 @@ pub(crate) fn not_adopted(profile: &Profile, state: &ClusterState) -> Failure {
     let message = format!(
         "the StatefulSet for `{release}` is not part of a Helm release, so Helm cannot delete it"
     );
-    let hint: Text = match state.sync_marks().pop() {
+    let hint: Text = match state.sync_objects().pop() {
         Some(sync) => format!("remove it from the Git source of {sync} instead").into(),
         None => mqctl!["install", name, "--adopt-objects"].into(),
     };

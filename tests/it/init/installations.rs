@@ -191,6 +191,17 @@ fn argo_cd_has_to_let_go_for_good() {
     world.run(&[&ADOPT[..], &["--gitops-paused"]].concat()).assert_exit(0);
 }
 
+/// An Application of the same name in `argocd` would be somebody else's.
+#[test]
+fn the_application_is_deleted_in_the_namespace_where_it_was_found() {
+    let world = with_argo_cd(rendered_chart());
+    edit_object(&world, APPLICATION, |it| it["metadata"]["namespace"] = "gitops".into());
+
+    for run in [world.run(&WITH_VALUES).assert_exit(0), world.run(&ADOPT).assert_exit(78)] {
+        assert!(run.output().contains("--namespace gitops delete"), "{run}");
+    }
+}
+
 #[test]
 fn a_rabbitmq_cluster_keeps_its_settings() {
     let world = rabbitmq_cluster();

@@ -95,7 +95,7 @@ fn after_takeover(Release { profile, names, .. }: &Release, state: &ClusterState
             names.secret
         )));
     }
-    for sync in state.sync_marks() {
+    for sync in state.sync_objects() {
         let let_go = way_to_profile::let_go(&sync);
         lines.push(text![format!("{sync} would revert an upgrade. To remove it: "), &let_go]);
     }

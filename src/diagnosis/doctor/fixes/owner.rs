@@ -64,5 +64,5 @@ pub(super) fn may_have_outgrown_record(snapshot: &Snapshot) -> bool {
 
 /// The Argo CD or Flux object that would revert any change made directly in the cluster.
 pub(super) fn git(snapshot: &Snapshot) -> Option<SyncObject> {
-    snapshot.cluster.sync_marks().pop()
+    snapshot.cluster.sync_objects().pop()
 }

@@ -151,7 +151,7 @@ pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
     // If Helm couldn't be queried, the release may exist. Argo CD never creates one.
     let lacks_release = !snapshot.cluster.release.is_present()
         && snapshot.unread(Layer::Helm).is_empty()
-        && snapshot.cluster.sync_marks().is_empty();
+        && snapshot.cluster.sync_objects().is_empty();
     let is_headless =
         |service: &&Value| objects::name(service) == snapshot.names.headless_service();
     let mut foreign = vec![&snapshot.raw_set];

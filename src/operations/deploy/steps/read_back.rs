@@ -207,7 +207,7 @@ fn mismatch(release: &Release, state: &ClusterState, differences: &[Difference])
         ErrorKind::Mismatch
     };
 
-    if let Some(sync) = state.sync_marks().pop().filter(|_| kind == ErrorKind::Mismatch) {
+    if let Some(sync) = state.sync_objects().pop().filter(|_| kind == ErrorKind::Mismatch) {
         let export = mqctl!["export", release.profile.name, "values"];
         return Failure::new(kind, message)
             .hint(export.comment("commit these values, if you haven't yet"))
