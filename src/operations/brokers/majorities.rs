@@ -37,6 +37,17 @@ pub(super) enum SmallQueues {
     Pause,
 }
 
+/// What the plan itself waits for. Until that's over, only the check before each stop can judge the
+/// queues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Awaited {
+    Nothing,
+    /// Those that aren't ready yet.
+    Brokers,
+    /// Also the members that are still catching up on a ready broker.
+    BrokersAndMembers,
+}
+
 /// Refuses to stop these brokers one at a time unless the cluster is intact.
 #[derive(Debug)]
 pub(super) struct MajorityGuard {
@@ -45,11 +56,7 @@ pub(super) struct MajorityGuard {
     small_queues: SmallQueues,
     ready_pod: Option<String>,
     are_all_ready: bool,
-    /// The plan itself waits for brokers that aren't ready yet, so only the check before each stop
-    /// can judge the queues.
-    may_be_booting: bool,
-    /// The same goes for members that are still catching up on a broker that is ready.
-    may_be_catching_up: bool,
+    awaited: Awaited,
     /// Whether to warn about streams that get a new leader. Some plans do that themselves.
     warns: bool,
 }
@@ -59,7 +66,7 @@ impl MajorityGuard {
         live: &Live,
         pods: &[&str],
         small_queues: SmallQueues,
-        may_be_booting: bool,
+        awaited: Awaited,
     ) -> Self {
         let is_ready = |pod: &String| live.ready().any(|ready| ready == pod);
 
@@ -70,8 +77,7 @@ impl MajorityGuard {
             ready_pod: live.ready().next().map(str::to_owned),
             are_all_ready: live.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
                 && live.names().pods.iter().all(is_ready),
-            may_be_booting,
-            may_be_catching_up: false,
+            awaited,
             warns: false,
         }
     }
@@ -112,13 +118,13 @@ impl MajorityGuard {
 
 impl Guard for MajorityGuard {
     fn check(&self, context: &Context) -> Result<Vec<Text>> {
-        if self.may_be_booting && !self.are_all_ready {
+        if self.awaited != Awaited::Nothing && !self.are_all_ready {
             return Ok(Vec::new());
         }
 
         let cluster = fetch_queues(context, &self.release, self.ready_pod.as_deref())?
             .map_err(|reason| unreadable_queues(&self.release.profile, &reason))?;
-        if !self.may_be_catching_up {
+        if self.awaited != Awaited::BrokersAndMembers {
             self.require_majorities(&cluster)?;
         }
 
@@ -131,7 +137,7 @@ impl Guard for MajorityGuard {
 
 /// The guard for a deploy. Unlike a restart, a deploy isn't refused over single-member queues.
 pub(crate) fn require_intact(live: &Live, pods: &[&str]) -> Arc<dyn Guard> {
-    Arc::new(MajorityGuard::new(live, pods, SmallQueues::Pause, true))
+    Arc::new(MajorityGuard::new(live, pods, SmallQueues::Pause, Awaited::Brokers))
 }
 
 /// The guard for a restart. If it `is_resumed`, the broker that went last may not be back yet.
@@ -139,8 +145,9 @@ pub(super) fn require_spare_broker(live: &Live, pods: &[&str], is_resumed: bool)
     // With fewer than three brokers every restart interrupts the queues, so a refusal would protect
     // nothing.
     let small_queues = if live.size() >= 3 { SmallQueues::Refuse } else { SmallQueues::Pause };
-    let guard = MajorityGuard::new(live, pods, small_queues, is_resumed);
-    Arc::new(MajorityGuard { may_be_catching_up: is_resumed, warns: true, ..guard })
+    let awaited = if is_resumed { Awaited::BrokersAndMembers } else { Awaited::Nothing };
+    let guard = MajorityGuard::new(live, pods, small_queues, awaited);
+    Arc::new(MajorityGuard { warns: true, ..guard })
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::guards::{self, ReferenceGuard};
 use super::kubectl::{self, Grace};
-use super::majorities::{self, MajorityGuard, SmallQueues};
+use super::majorities::{self, Awaited, MajorityGuard, SmallQueues};
 use super::ordered_start;
 use super::statefulset;
 use crate::engine::{Action, Condition, Step};
@@ -52,7 +52,7 @@ impl<'a> Offline<'a> {
         }
 
         let pods: Vec<&str> = live.names().pods.iter().map(String::as_str).collect();
-        let guard = Arc::new(MajorityGuard::new(live, &pods, SmallQueues::Pause, false));
+        let guard = Arc::new(MajorityGuard::new(live, &pods, SmallQueues::Pause, Awaited::Nothing));
         Ok(Self {
             live,
             manifest,
