@@ -630,7 +630,7 @@
   code: NOT-READY
   origin: start
   patterns:
-    - Read-only file system
+    - '[Rr]ead-only file system'
     - '\berofs\b'
   fix: if the pod's spec makes that path read-only, mount a writable volume there
   computed: writable-root

@@ -20,7 +20,7 @@ static COOKIE_HASH: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?<key>cookie h
 static ERROR: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         ": (eacces|enoent|eisdir|enospc|eperm|erofs|failed|unexpected|authorization failed\
-         |[Pp]ermission denied|Operation not permitted|[Nn]o such file|Read-only file system\
+         |[Pp]ermission denied|Operation not permitted|[Nn]o such file|[Rr]ead-only file system\
          |Is a directory|unbound variable|secret \\x22[a-z0-9.-]+\\x22 not found)\
          ([\\s,\\x22]|$)",
     )

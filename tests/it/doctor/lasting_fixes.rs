@@ -53,11 +53,17 @@ fn a_password_from_the_definitions_is_changed_there() {
 
 #[test]
 fn a_log_directory_gets_a_volume_and_a_writable_root_states_its_risk() {
-    for (path, first_fix) in [
-        ("/var/log/rabbitmq/a.log", "emptyDir"),
-        ("/etc/rabbitmq/a.conf", "readOnlyRootFilesystem"),
+    for (line, first_fix) in [
+        (
+            "failed to open log file at '/var/log/rabbitmq/a.log', reason: read-only file system",
+            "emptyDir",
+        ),
+        (
+            "touch: cannot touch '/etc/rabbitmq/a.conf': Read-only file system",
+            "readOnlyRootFilesystem",
+        ),
     ] {
-        let world = failing(&format!("touch: cannot touch '{path}': Read-only file system"));
+        let world = failing(line);
         edit_object(&world, "pod.prodmq-2", |pod| {
             pod["spec"]["containers"][0]["securityContext"] =
                 json!({"readOnlyRootFilesystem": true});
