@@ -122,11 +122,17 @@ impl Guard for MajorityGuard {
             return Ok(Vec::new());
         }
 
-        let cluster = fetch_queues(context, &self.release, self.ready_pod.as_deref())?
+        let mut cluster = fetch_queues(context, &self.release, self.ready_pod.as_deref())?
             .map_err(|reason| unreadable_queues(&self.release.profile, &reason))?;
-        if self.awaited != Awaited::BrokersAndMembers {
-            self.require_majorities(&cluster)?;
+
+        // Judge the queues as they'll be after the wait, which can't help one that's too small.
+        if self.awaited == Awaited::BrokersAndMembers {
+            for queue in &mut cluster.queues {
+                queue.online.clone_from(&queue.members);
+                queue.joining.clear();
+            }
         }
+        self.require_majorities(&cluster)?;
 
         if !self.warns {
             return Ok(Vec::new());

@@ -202,6 +202,13 @@ fn a_resumed_restart_waits_for_members_that_are_catching_up() {
     let run = world.run(&impatient).assert_exit(75);
     assert!(run.stderr.contains("no majority without `prodmq-1`: `orders`"), "{run}");
     assert!(deleted_pods(&run).is_empty());
+
+    // No wait helps a queue that was declared with a single member in the meantime.
+    let alone = queue_listing(&[0, 1, 2], &[queue_with_members("alone", "quorum", &[1], &[1])]);
+    world.respond_first(LIST_QUEUES, &alone);
+    let run = world.run(&impatient).assert_exit(78);
+    assert!(run.stderr.contains("no majority without `prodmq-1`: `alone`"), "{run}");
+    run.assert_unchanged();
 }
 
 #[test]
