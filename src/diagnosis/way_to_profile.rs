@@ -3,7 +3,7 @@
 
 use crate::chart::{EmbeddedChart, split_title};
 use crate::diagnosis::finding::Fix;
-use crate::kube::gitops::SyncObject;
+use crate::kube::gitops::{SyncObject, SyncState};
 use crate::live::state::chart_source::ChartSource;
 use crate::live::state::{ClusterState, Existence};
 use crate::profile::discovered::Discovered;
@@ -114,14 +114,22 @@ pub(crate) fn adoption(profile: &str, state: &ClusterState) -> Fix {
     let statement = (!syncs.is_empty()).then_some("--gitops-paused");
     let install = mqctl!["install", profile, "--adopt-objects"].args(statement);
 
-    syncs.iter().map(let_go).collect::<Fix>().then(Fix::operation(install))
+    syncs.iter().map(|sync| let_go(sync, state)).collect::<Fix>().then(Fix::operation(install))
 }
 
 /// Makes Argo CD or Flux give up the release for good, and leaves its objects in place.
-pub(crate) fn let_go(sync: &SyncObject) -> Fix {
-    let caution = format!(
+pub(crate) fn let_go(sync: &SyncObject, state: &ClusterState) -> Fix {
+    let mut caution = format!(
         "if {sync} deploys anything else, move that to another one; if it's itself in Git, {}",
         sync.how_to_remove_from_git()
     );
+
+    // A mark may be forged or omit the namespace, and then the command deletes somebody else's.
+    let is_confirmed =
+        state.git_syncs.iter().any(|it| it.object == *sync && it.state != SyncState::Unknown);
+    if !is_confirmed {
+        let namespace = &sync.namespace;
+        caution = format!("{caution}; check that namespace `{namespace}` has the right one");
+    }
     Fix::manual(caution).then(Fix::in_place(sync.orphan()))
 }

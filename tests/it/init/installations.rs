@@ -187,7 +187,9 @@ fn argo_cd_has_to_let_go_for_good() {
 
     // mqctl can't tell an Application that's gone from one that it can't see.
     world.remove(&format!("cluster/{APPLICATION}"));
-    world.run(&ADOPT).assert_exit(78).assert_unchanged();
+    let unseen = world.run(&ADOPT).assert_exit(78);
+    unseen.assert_unchanged();
+    assert!(unseen.stderr.contains("check that namespace `argocd` has the right one"), "{unseen}");
     world.run(&[&ADOPT[..], &["--gitops-paused"]].concat()).assert_exit(0);
 }
 

@@ -96,7 +96,7 @@ fn after_takeover(Release { profile, names, .. }: &Release, state: &ClusterState
         )));
     }
     for sync in state.sync_objects() {
-        let let_go = way_to_profile::let_go(&sync);
+        let let_go = way_to_profile::let_go(&sync, state);
         lines.push(text![format!("{sync} would revert an upgrade. To remove it: "), &let_go]);
     }
     lines.push(written_line(profile, "upgrade"));
