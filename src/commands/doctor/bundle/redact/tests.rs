@@ -25,6 +25,7 @@ fn keeps_errors_about_secrets() {
     for line in [
         "Error when reading /var/lib/rabbitmq/.erlang.cookie: eacces",
         "Failed to create cookie file '/var/lib/rabbitmq/.erlang.cookie': erofs",
+        "Failed to create cookie file '/var/lib/rabbitmq/.erlang.cookie': read-only file system",
         "MountVolume.SetUp failed for volume \"tls\" : secret \"mq-tls\" not found",
         "failed to fetch anonymous token: unexpected status: 401 Unauthorized",
         "PLAIN login refused: user 'app' - invalid credentials",
