@@ -71,7 +71,7 @@ fn follow_hints_of_plan(world: &mut World) {
         ("`values.livenessProbe`", "/values/livenessProbe", json!({"enabled": true})),
         ("`values.resources`", "/values/resources/limits/cpu", json!(1)),
     ] {
-        let ran = world.mqctl(&["plan", NAME]).expect(78);
+        let ran = world.mqctl(&["plan", NAME]).expect(65);
         assert!(ran.everything().contains(hint), "no hint `{hint}`: {}", ran.summary());
         world.set_field(field, value);
     }
