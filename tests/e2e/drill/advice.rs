@@ -14,6 +14,8 @@ const MOST_HINTS: usize = 3;
 #[derive(Default)]
 pub(crate) struct Advised {
     transcript: String,
+    /// Whether the user knows that a silent node is powered off, which mqctl can't find out.
+    pub(super) knows_power_is_off: bool,
 }
 
 /// One step of a fix or hint.
@@ -64,7 +66,7 @@ impl Advised {
         }
     }
 
-    /// Runs a command in a shell, following the first hint each time it fails. Returns whether the
+    /// Runs a command in a shell, following a hint each time it fails. Returns whether the
     /// last command succeeded.
     pub(super) fn execute(&mut self, world: &mut World, command: &str) -> bool {
         let mut command = command.to_owned();
@@ -75,13 +77,20 @@ impl Advised {
                 return true;
             }
 
-            match first_hint(&ran.stderr) {
+            match self.pick_hint(&ran.stderr) {
                 Some(Step::Command(next)) => next.clone_into(&mut command),
                 Some(Step::Setting(fields)) => world.add_fields(fields),
                 Some(Step::Manual) | None => break,
             }
         }
         false
+    }
+
+    /// The first hint, unless a later one lets the user state what they know.
+    fn pick_hint<'a>(&self, stderr: &'a str) -> Option<Step<'a>> {
+        let statement = hints::pasteable(stderr)
+            .find(|hint| self.knows_power_is_off && hint.contains("--powered-off"));
+        statement.or_else(|| hints::pasteable(stderr).next()).map(Step::parse)
     }
 
     /// Records a loss that `doctor` reported.
@@ -147,10 +156,6 @@ pub(super) fn changes_only_live_state(finding: &Value) -> bool {
     let steps = finding["steps"].as_array().expect("steps");
     let mut commands = steps.iter().filter_map(|step| step["command"].as_str()).peekable();
     commands.peek().is_some() && commands.all(|it| it.contains(" exec ") || it.contains(" ctl "))
-}
-
-fn first_hint(stderr: &str) -> Option<Step<'_>> {
-    hints::pasteable(stderr).next().map(Step::parse)
 }
 
 /// Returns the command that a warning prints on the line after `lead_in`.

@@ -129,6 +129,7 @@ fn lose_volume(release: &mut Release, ordinal: u32) {
 /// `doctor` identifies the node before Kubernetes notices anything.
 fn lose_node(release: &mut Release) {
     release.silent_node = Some(SilentNode::of(&release.world, "mq-2"));
+    release.advised.knows_power_is_off = true;
 
     let ran = release.world.mqctl(&DOCTOR);
     assert_eq!(ran.json()["findings"][0]["code"], "NODE-LOST", "{}", ran.everything());
