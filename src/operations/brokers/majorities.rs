@@ -213,7 +213,10 @@ fn wait_for_majorities(run: &Execution<'_>, pod: &str) -> Result<()> {
         Ok(cluster) => obstacle(&cluster, pod, SmallQueues::Pause),
         Err(reason) => Some(format!("could not list the queues on `{pod}`: {reason}")),
     })?;
-    remaining.map_or(Ok(()), |message| Err(timed_out(message).into()))
+    let Some(message) = remaining else { return Ok(()) };
+
+    let doctor = mqctl!["doctor", run.plan.profile_name()].comment("if that fails again");
+    Err(timed_out(message).hint(doctor).into())
 }
 
 /// Lists the queues until `find` sees no obstacle. Returns the one that's left when time runs out.

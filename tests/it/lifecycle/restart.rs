@@ -201,6 +201,7 @@ fn a_resumed_restart_waits_for_members_that_are_catching_up() {
     world.respond_first(LIST_QUEUES, &lagging);
     let run = world.run(&impatient).assert_exit(75);
     assert!(run.stderr.contains("no majority without `prodmq-1`: `orders`"), "{run}");
+    assert!(run.stderr.contains("hint: mqctl doctor prodmq"), "the member may be dead: {run}");
     assert!(deleted_pods(&run).is_empty());
 
     // No wait helps a queue that was declared with a single member in the meantime.
