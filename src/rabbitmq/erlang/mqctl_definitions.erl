@@ -8,14 +8,23 @@
 export(_Input) ->
     require_running(),
     Definitions = all_definitions(),
-    Json = mqctl_request:encode(Definitions),
+    Json =
+        try
+            mqctl_request:encode(Definitions)
+        catch
+            error:{invalid_byte, _, _} -> fail_on_invalid_text()
+        end,
 
     %% RabbitMQ 3.10 encodes invalid UTF-8 as U+FFFD, which would silently change a routing key.
     replacements(Json) =:= 0 orelse
     replacements(Json) =:= replacements(term_to_binary(Definitions)) orelse
-    mqctl_errors:fail(
-      "RabbitMQ cannot export its definitions: a name or routing key is not valid UTF-8"),
+    fail_on_invalid_text(),
     {json, Json}.
+
+
+fail_on_invalid_text() ->
+    mqctl_errors:fail(
+      "RabbitMQ cannot export its definitions: a name or routing key is not valid UTF-8").
 
 
 all_definitions() ->

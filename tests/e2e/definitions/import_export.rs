@@ -113,9 +113,7 @@ fn life(mut world: World) {
         prune_keeps_a_protected_vhost(&world);
     }
     imports_3_mb_into_a_small_broker(&world);
-    if world.profile["image"]["tag"] == OLD {
-        export_fails_at_a_routing_key_that_is_not_utf8(&world);
-    }
+    export_fails_at_a_routing_key_that_is_not_utf8(&world);
 }
 
 /// The broker has 512 MiB, and this file only compresses to half its size.
@@ -137,7 +135,8 @@ fn export_fails_at_a_routing_key_that_is_not_utf8(world: &World) {
     let bind = r#"R = fun(Kind, Name) -> rabbit_misc:r(<<"shop">>, Kind, Name) end,
         ok = rabbit_binding:add({binding, R(exchange, <<"amq.direct">>), <<233>>, R(queue, <<"orders">>), []}, <<>>)."#;
     world.namespace.shell(POD, &format!("rabbitmqctl eval '{bind}'"));
-    definitions(world, &["export", NAME, "--file", "bytes.json"], 1);
+    definitions(world, &["export", NAME, "--file", "bytes.json"], 1)
+        .assert_stderr(&["a name or routing key is not valid UTF-8"]);
     assert!(!world.work().join("bytes.json").exists());
 }
 
