@@ -16,7 +16,6 @@ use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::{DeployOptions, Entry, Journal, Operation, Outcome, StoredJournal};
-use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 use crate::ui::output;
@@ -347,7 +346,7 @@ impl<'a> Writer<'a> {
 
         let call = match version {
             Some(_) => kubectl::replace(self.target, &manifest),
-            None => kubectl::create_any(self.target, vec![StdinPart::Text(manifest.to_string())]),
+            None => kubectl::create_record(self.target, &manifest),
         };
 
         let reply = self.context.tools.run(&call)?;

@@ -464,7 +464,7 @@ fn admission_message(stderr: &str) -> String {
 }
 
 /// Strips the prefixes that Helm and kubectl put on every error.
-fn strip_error_prefix(line: &str) -> &str {
+pub(crate) fn strip_error_prefix(line: &str) -> &str {
     let prefixes = [
         "Error: ",
         "error: ",

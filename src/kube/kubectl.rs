@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::annotations::BOOTED_TAG;
+use super::annotations::{BOOTED_TAG, PROFILE};
 use super::objects::{Kind, ObjectName};
 use super::op::Op;
 use super::owner::MANAGED_BY;
@@ -15,10 +15,12 @@ use super::read::Query;
 use super::target::{INSTANCE, Target};
 use crate::kube::connection::subject_of;
 use crate::kube::op::Effect;
-use crate::system::process::{CommandOutput, CommandSpec, Program, Retry, StdinPart};
+use crate::system::process::{CommandOutput, CommandSpec, Program, Retry, StdinPart, Submission};
 
 pub use super::errors::{container_error, from_error_line, from_output, kind_of, last_error_line};
-pub(crate) use super::errors::{error_lines, forbidden, missing_permission, require_exec};
+pub(crate) use super::errors::{
+    error_lines, forbidden, missing_permission, require_exec, strip_error_prefix,
+};
 pub use super::permissions::Permission;
 pub use super::version::{VersionInfo, Versions, version, versions};
 
@@ -136,10 +138,16 @@ pub fn create(target: &Target, kind: Kind, manifest: Vec<StdinPart>) -> Op {
     Op::on_objects(create_any(target, manifest), &["create"], &[kind])
 }
 
-/// Like [`create`], for objects that never appear in a plan: the Lease and the journal.
+/// Like [`create`], for objects that never appear in a plan.
 pub(crate) fn create_any(target: &Target, manifest: Vec<StdinPart>) -> CommandSpec {
     call(target, &["create", "--validate=false", "--filename", "-", "--output", "json"])
         .with_stdin(manifest)
+}
+
+/// Creates the Lease or the journal.
+pub(crate) fn create_record(target: &Target, manifest: &Value) -> CommandSpec {
+    create_any(target, vec![StdinPart::Text(manifest.to_string())])
+        .through_proxy(Submission::Create)
 }
 
 /// Replaces the Lease or the journal. Fails unless the object still has the `resourceVersion` in
@@ -147,6 +155,7 @@ pub(crate) fn create_any(target: &Target, manifest: Vec<StdinPart>) -> CommandSp
 pub(crate) fn replace(target: &Target, manifest: &Value) -> CommandSpec {
     call(target, &["replace", "--validate=false", "--filename", "-", "--output", "json"])
         .with_stdin(vec![StdinPart::Text(manifest.to_string())])
+        .through_proxy(Submission::Replace)
 }
 
 /// Creates or updates mqctl's own objects with server-side apply. The manifest may contain secrets,
@@ -195,12 +204,14 @@ pub fn reclaim_fields(manager: &str, target: &Target, manifest: String) -> Op {
 pub fn dry_run_apply(target: &Target, objects: Vec<StdinPart>, forced: bool) -> CommandSpec {
     let force = format!("--force-conflicts={forced}");
     let mut args = vec!["apply", "--server-side", "--dry-run=server", &force];
-    // kubectl's own validation downloads every schema, and only matters for a RabbitmqCluster.
-    if !target.has_operator {
-        args.push("--validate=false");
-    }
     args.extend(["--field-manager", "helm", "--filename", "-"]);
-    call(target, &args).with_stdin(objects)
+    let dry_run = call(target, &args).with_stdin(objects);
+
+    // Only a RabbitmqCluster needs kubectl's own validation, which downloads every schema.
+    if target.has_operator {
+        return dry_run;
+    }
+    dry_run.through_proxy(Submission::DryRunApply { is_forced: forced })
 }
 
 /// Checks whether the API server would admit a new object, without creating it.
@@ -330,6 +341,17 @@ pub(crate) fn annotate_claims(target: &Target, claims: &[&str], annotations: &[&
 /// Records on mqctl's Secret which image tag has booted on the volumes.
 pub fn record_boot(target: &Target, secret: &str, tag: &str) -> Op {
     annotate_secret(target, secret, BOOTED_TAG, tag)
+}
+
+/// Updates the encoded copy of the profile on mqctl's Secret.
+pub(crate) fn record_profile(target: &Target, secret: &str, profile: &str) -> Op {
+    let metadata = json!({"name": secret, "annotations": {PROFILE: profile}});
+    let patch = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata});
+
+    let command = call(target, &patch_secret_args(secret))
+        .with_stdin(vec![StdinPart::Text(patch.to_string())])
+        .through_proxy(Submission::Merge);
+    patching_secret(target, secret, command)
 }
 
 /// `edit` is `KEY=VALUE`, or `KEY-` to remove it. mqctl can't review the permissions for an

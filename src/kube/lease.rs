@@ -191,6 +191,10 @@ pub fn create_with(
     lease: Option<Value>,
     secret: &[StdinPart],
 ) -> CommandSpec {
+    if let (None, Some(lease), []) = (&namespace, &lease, secret) {
+        return kubectl::create_record(target, lease);
+    }
+
     let objects: Vec<String> =
         [namespace, lease].into_iter().flatten().map(|object| object.to_string()).collect();
     let comma = if objects.is_empty() || secret.is_empty() { "" } else { "," };
@@ -240,7 +244,7 @@ pub(crate) fn remove(tools: &Tools, target: &Target, name: &str, seen: &Lease) -
         "preconditions": {"uid": seen.uid, "resourceVersion": seen.resource_version},
     });
 
-    let request = Request { method: "DELETE", path, body: options.to_string() };
+    let request = Request::with_json("DELETE", &path, &options);
     let command = call(target, &["delete", "lease", name]);
     !matches!(tools.send::<IgnoredAny>(target, &[request], &command)[..], [Read::Unknown(_)])
 }

@@ -29,11 +29,8 @@ pub(crate) fn review(tools: &Tools, target: &Target, permissions: &[Permission])
         return review;
     }
 
-    let request = |permission| Request {
-        method: "POST",
-        path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews".to_owned(),
-        body: access_review(target, permission).to_string(),
-    };
+    let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
+    let request = |permission| Request::with_json("POST", path, &access_review(target, permission));
     let requests: Vec<Request> = permissions.iter().map(request).collect();
     let command = call(target, &["auth", "can-i", "--list"]);
 

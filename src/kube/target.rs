@@ -66,7 +66,12 @@ impl Target {
     }
 
     pub(crate) fn remote(&self, retry: Retry) -> Remote {
-        Remote { context: self.context.clone(), namespace: self.namespace.clone(), retry }
+        Remote {
+            context: self.context.clone(),
+            namespace: self.namespace.clone(),
+            retry,
+            submission: None,
+        }
     }
 
     /// A kubectl command for the user to paste. It specifies this run's cluster and namespace, so

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimeParser;
+use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::clock::Stopwatch;
@@ -15,18 +16,25 @@ use super::clock::Stopwatch;
 /// How often to ask whether the caller still wants the response.
 const WAIT_SLICE: Duration = Duration::from_millis(120);
 
+pub(crate) const JSON: &str = "application/json";
+
 #[derive(Clone)]
 pub(crate) struct Request {
     pub(crate) method: &'static str,
     /// Percent-encoded, and including the query string.
     pub(crate) path: String,
+    pub(crate) content_type: &'static str,
     /// JSON, or empty.
     pub(crate) body: String,
 }
 
 impl Request {
     pub(crate) fn get(path: impl Into<String>) -> Self {
-        Self { method: "GET", path: path.into(), body: String::new() }
+        Self { method: "GET", path: path.into(), content_type: JSON, body: String::new() }
+    }
+
+    pub(crate) fn with_json(method: &'static str, path: &str, body: &Value) -> Self {
+        Self { method, body: body.to_string(), ..Self::get(path) }
     }
 }
 
@@ -46,13 +54,13 @@ pub(crate) fn send(
     request: &Request,
     gives_up: &dyn Fn(Duration) -> bool,
 ) -> io::Result<Response> {
-    let Request { method, path, body } = request;
+    let Request { method, path, content_type, body } = request;
     let message = format!(
         "{method} {path} HTTP/1.0\r\n\
          Host: localhost\r\n\
          User-Agent: mqctl/{}\r\n\
-         Accept: application/json\r\n\
-         Content-Type: application/json\r\n\
+         Accept: {JSON}\r\n\
+         Content-Type: {content_type}\r\n\
          Content-Length: {}\r\n\r\n{body}",
         env!("CARGO_PKG_VERSION"),
         body.len()

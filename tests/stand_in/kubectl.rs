@@ -24,7 +24,8 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["exec", ..] => broker::answer(cluster, call)?,
 
         ["apply", ..] if call.is_dry_run() => {
-            cluster.text("conflicts").map(Reply::failure).unwrap_or_default()
+            let kind = call.input()["kind"].as_str()?.to_owned();
+            cluster.text(&format!("dry-run.{kind}")).map(Reply::failure).unwrap_or_default()
         }
         ["replace", ..] if call.is_dry_run() && call.has("json") => Reply::success(&call.stdin),
         _ if call.is_dry_run() => Reply::default(),
@@ -142,6 +143,10 @@ fn create(cluster: &Cluster, call: &Call) -> Reply {
 fn apply(cluster: &Cluster, call: &Call) -> Reply {
     let manager = call.value_of("--field-manager").unwrap_or_default();
     for object in Object::all_in(call.input()) {
+        if manager == "helm" {
+            cluster.remove(&format!("dry-run.{}", object.kind));
+        }
+
         match (manager, object.kind.as_str()) {
             ("helm" | "argocd-controller" | "kustomize-controller", "StatefulSet") => {
                 start_stateful_set(cluster, object);
@@ -165,9 +170,8 @@ fn start_stateful_set(cluster: &Cluster, mut set: Object) {
     }
 }
 
-/// Clears the conflicts that a test set up, or adds Helm's ownership metadata to an object.
+/// Adds Helm's ownership metadata to an object.
 fn take_over_for_helm(cluster: &Cluster, applied: &Object) {
-    cluster.remove("conflicts");
     cluster.change(&applied.file(), |object| {
         object.metadata.labels.extend(applied.metadata.labels.clone());
         object.metadata.annotations.extend(applied.metadata.annotations.clone());

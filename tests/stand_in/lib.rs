@@ -17,6 +17,7 @@
 //! | `cluster/answer.POD`, `probe.POD`, `log.POD`, `previous.POD` | a broker's status, probe output and logs |
 //! | `cluster/helper-status.ORDINAL` | the status that a new helper pod gets |
 //! | `cluster/denials` | pairs of a pattern for a pod's JSON, and the error for a dry run of such a pod |
+//! | `cluster/dry-run.KIND` | the error for a dry run of such an object, until Helm takes over its fields |
 //! | `chart/` | what `helm upgrade` puts into the cluster |
 //! | `unread-values` | JSON pointers to the values that the chart ignores |
 //! | `deleted` | each object that kubectl was asked to delete |

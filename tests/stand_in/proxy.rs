@@ -12,9 +12,10 @@ use crate::cluster::Cluster;
 use crate::{Call, Reply};
 
 /// The kinds that mqctl has to look up, by API group.
-const DISCOVERABLE: [(&str, &str); 7] = [
+const DISCOVERABLE: [(&str, &str); 8] = [
     ("argoproj.io", "Application"),
     ("argoproj.io", "ApplicationSet"),
+    ("cert-manager.io", "Certificate"),
     ("helm.toolkit.fluxcd.io", "HelmRelease"),
     ("kustomize.toolkit.fluxcd.io", "Kustomization"),
     ("rabbitmq.com", "RabbitmqCluster"),
@@ -97,7 +98,11 @@ impl Request<'_> {
             ["apis", group] => {
                 Ok(json!({"versions": [{"groupVersion": format!("{group}/v0")}]}).to_string())
             }
-            ["apis", group, "v0"] => Ok(resources_of(group)),
+            ["apis", group, version]
+                if version == "v0" || DISCOVERABLE.iter().any(|(known, _)| *known == group) =>
+            {
+                Ok(resources_of(group))
+            }
             ["api", _] | ["apis", _, _] => self.call(None, &["get", "--raw", &path]),
             ["api", _, ref rest @ ..] => self.resource(None, rest),
             ["apis", group, _, ref rest @ ..] => {
@@ -121,11 +126,36 @@ impl Request<'_> {
                 self.call(namespace, &["delete", "--raw", self.path, "--filename", "-"])?;
                 Ok("{}".to_owned())
             }
+            _ if self.method != "GET" => self.submit(namespace, path),
             [plural] => self.list(namespace, custom_kind.as_deref().unwrap_or(plural)),
             [plural, name] => self.get(namespace, &custom_kind.unwrap_or(singular(plural)), name),
             ["pods", pod, "log"] => self.log(namespace, pod),
             _ => Err(unknown_path()),
         }
+    }
+
+    fn submit(&self, namespace: Option<&str>, path: &[&str]) -> Result<String, Response> {
+        let command = match (self.method, self.parameter("force")) {
+            ("POST", _) => "create --validate=false --filename - --output json".to_owned(),
+            ("PUT", _) => "replace --validate=false --filename - --output json".to_owned(),
+            (_, Some(force)) => {
+                assert_eq!(self.parameter("dryRun").as_deref(), Some("All"));
+                format!(
+                    "apply --server-side --dry-run=server --force-conflicts={force} --field-manager helm --filename -"
+                )
+            }
+            (_, None) => {
+                format!(
+                    "patch {} {} --type merge --patch-file /dev/stdin",
+                    singular(path[0]),
+                    path[1]
+                )
+            }
+        };
+
+        // The API server responds with the object even where kubectl doesn't print it.
+        let output = self.call(namespace, &Vec::from_iter(command.split(' ')))?;
+        Ok(if self.method == "PATCH" { self.body.clone() } else { output })
     }
 
     fn get(&self, namespace: Option<&str>, kind: &str, name: &str) -> Result<String, Response> {

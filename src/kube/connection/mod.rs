@@ -34,9 +34,13 @@ pub(super) use retry::Outcome;
 mod login;
 mod resources;
 mod retry;
+mod submit;
 
 /// How long the proxy may take to start, and how long a response may stall.
 const REQUEST_LIMIT: Duration = Duration::from_secs(30);
+
+/// Enough to read a release in one round trip, and well below the API server's limits.
+pub(super) const MAX_REQUESTS: usize = 32;
 
 /// The parts of the command line and environment that apply to every connection.
 #[derive(Clone, Default)]
@@ -195,7 +199,7 @@ impl Connection {
         // The API server's errors are JSON, except for the `[+]ping ok` lines of its health check.
         // Anything else comes from kubectl or from a load balancer.
         if response.status >= 500 && !matches!(response.body.first(), Some(b'{' | b'[')) {
-            let reason = describe(&response);
+            let reason = message_of(&response);
             return Err(errors::unreachable(&format!("unable to connect to the server: {reason}")));
         }
 
@@ -278,8 +282,8 @@ fn interpret<T>(
         return (Read::Found(value), Outcome::Final);
     }
 
+    let message = one_line(&message_of(response));
     let status = serde_json::from_slice::<Status>(&response.body).ok();
-    let message = status.as_ref().map_or_else(|| describe(response), |it| one_line(&it.message));
     // A gateway or an unknown path also yields a 404, but one that names no object.
     let names_object = status.and_then(|status| status.details?.name).is_some();
 
@@ -294,8 +298,12 @@ fn interpret<T>(
     }
 }
 
-/// Describes an error response that isn't a `Status`.
-fn describe(response: &Response) -> String {
+/// What an error response says. Only the API server's own message can have several lines.
+fn message_of(response: &Response) -> String {
+    if let Ok(Status { message, .. }) = serde_json::from_slice(&response.body) {
+        return message;
+    }
+
     let body = String::from_utf8_lossy(&response.body);
     match body.lines().next() {
         Some(line) if !line.is_empty() && !line.starts_with('<') => {

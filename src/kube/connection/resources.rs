@@ -78,14 +78,8 @@ impl Resource {
 
     /// The path of the object with this name, or of the query's list.
     pub(crate) fn path(&self, query: &Query, name: Option<&str>) -> Result<String, Reason> {
-        let mut path = api_path(&self.api_version)?;
-        if self.namespaced && !query.spans_namespaces {
-            path += &format!("/namespaces/{}", segment(&query.target.namespace)?);
-        }
-        path += &format!("/{}", segment(&self.plural)?);
-        if let Some(name) = name {
-            path += &format!("/{}", segment(name)?);
-        }
+        let namespace = (!query.spans_namespaces).then_some(query.target.namespace.as_str());
+        let mut path = self.path_in(namespace, name)?;
 
         let mut separator = '?';
         for (key, selector) in [("labelSelector", &query.labels), ("fieldSelector", &query.fields)]
@@ -94,6 +88,23 @@ impl Resource {
                 path += &format!("{separator}{key}={}", utf8_percent_encode(selector, RESERVED));
                 separator = '&';
             }
+        }
+        Ok(path)
+    }
+
+    /// `namespace` is `None` for all of them, and ignored for a cluster-scoped kind.
+    pub(crate) fn path_in(
+        &self,
+        namespace: Option<&str>,
+        name: Option<&str>,
+    ) -> Result<String, Reason> {
+        let mut path = api_path(&self.api_version)?;
+        if let Some(namespace) = namespace.filter(|_| self.namespaced) {
+            path += &format!("/namespaces/{}", segment(namespace)?);
+        }
+        path += &format!("/{}", segment(&self.plural)?);
+        if let Some(name) = name {
+            path += &format!("/{}", segment(name)?);
         }
         Ok(path)
     }
@@ -150,6 +161,25 @@ impl Connection {
             }
         }
         Err(Reason::NoSuchKind(name.to_owned()))
+    }
+
+    /// Resolves a manifest's kind in the API version that it asks for.
+    pub(super) fn resource_of(&self, manifest: &Value) -> Result<Resource, Reason> {
+        let kind = objects::kind(manifest);
+        let api_version = manifest["apiVersion"].as_str();
+        if let Some(known) = Resource::built_in(kind)
+            && api_version.is_none_or(|wanted| wanted == known.api_version)
+        {
+            return Ok(known);
+        }
+
+        let api_version = api_version.unwrap_or_default().to_owned();
+        let served = self.resources_in(&api_version)?.into_iter().find(|it| it.is_named(kind));
+        let Some(resource) = served else {
+            let message = format!("no matches for kind {kind:?} in version {api_version:?}");
+            return Err(Reason::Failed(Failure::new(ErrorKind::Mismatch, message)));
+        };
+        Ok(Resource { api_version, ..resource })
     }
 
     /// The group's API versions, starting with the preferred one.

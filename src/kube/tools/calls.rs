@@ -18,7 +18,7 @@ use crate::kube::target::Target;
 use crate::kube::{errors, kubectl};
 use crate::system::clock::{self, Stopwatch};
 use crate::system::parallel::{self, lock};
-use crate::system::process::{CommandOutput, CommandSpec, Remote, Retry};
+use crate::system::process::{CommandOutput, CommandSpec, Remote, Retry, Submission};
 use crate::system::secret::SecretStore;
 use crate::system::units::format_duration;
 
@@ -131,7 +131,10 @@ impl RemoteCall<'_> {
             let is_cut_off = self.connection.is_cut_off(time);
             is_abandoned() || if is_change { is_superseded() } else { is_cut_off }
         };
-        let reply = self.connection.runner.run_until(spec, self.secrets, &gives_up)?;
+        let reply = match self.remote.submission {
+            Some(submission) => self.submit(submission, &gives_up)?,
+            None => self.connection.runner.run_until(spec, self.secrets, &gives_up)?,
+        };
 
         if is_abandoned() {
             return Ok((reply, Outcome::Final));
@@ -157,6 +160,23 @@ impl RemoteCall<'_> {
 
         self.connection.note_response(true);
         Ok((reply, Outcome::Final))
+    }
+
+    fn submit(
+        &self,
+        submission: Submission,
+        gives_up: &(dyn Fn(Duration) -> bool + Sync),
+    ) -> Result<CommandOutput> {
+        let started = Stopwatch::start();
+        let input = serde_json::from_slice(&self.spec.stdin.fill(self.secrets)?)?;
+        let gives_up = |silence| silence > self.spec.limit || gives_up(silence);
+        let mut reply =
+            self.connection.submit(submission, &self.remote.namespace, input, &gives_up);
+
+        // The API server may quote a secret from the input.
+        reply.stderr = self.secrets.redact(&reply.stderr);
+        self.connection.runner.trace(self.spec, reply.code, started.elapsed());
+        Ok(reply)
     }
 
     fn send_once(&self) -> Result<CommandOutput> {

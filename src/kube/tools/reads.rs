@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::Tools;
 use crate::error::Failure;
-use crate::kube::connection::{Connection, segment};
+use crate::kube::connection::{Connection, MAX_REQUESTS, segment};
 use crate::kube::read::{Objects, Query, Read, Reason};
 use crate::kube::target::Target;
 use crate::kube::{errors, kubectl};
@@ -16,9 +16,6 @@ use crate::system::http::Request;
 use crate::system::parallel;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::text::printable::one_line;
-
-/// Enough to read a release in one round trip, and well below the API server's limits.
-const MAX_REQUESTS: usize = 32;
 
 /// A pod can take 25 kB, so this keeps a response to a few megabytes.
 const PAGE_SIZE: usize = 250;
@@ -142,7 +139,7 @@ impl Tools {
         let started = Stopwatch::start();
         let (container, lines) = (&target.container, lines.to_string());
         let log = self.connected(target, |connection| {
-            let pod = connection.resource("pod")?.path(&kubectl::get(target, &[]), Some(pod))?;
+            let pod = connection.resource("pod")?.path_in(Some(&target.namespace), Some(pod))?;
             let container = segment(container)?;
             let previous = if is_previous { "&previous=true" } else { "" };
             let request = Request::get(format!(
@@ -172,11 +169,8 @@ impl Tools {
         let ask = || {
             let review =
                 json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
-            let request = Request {
-                method: "POST",
-                path: "/apis/authentication.k8s.io/v1/selfsubjectreviews".to_owned(),
-                body: review.to_string(),
-            };
+            let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
+            let request = Request::with_json("POST", path, &review);
 
             let command = kubectl::call(target, &["auth", "whoami"]);
             match self.send::<Value>(target, &[request], &command).pop()? {

@@ -3,6 +3,7 @@
 use super::FieldConflict;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl::strip_error_prefix;
 use crate::system::process::CommandOutput;
 
 /// A rejection such as `The StatefulSet "prodmq" is invalid: spec.template…: must be less than or
@@ -12,8 +13,10 @@ pub(crate) fn refused(reply: &CommandOutput) -> Option<String> {
 }
 
 pub(super) fn first_refusal<'a>(mut lines: impl Iterator<Item = &'a str>) -> Option<String> {
-    const SIGNS: [&str; 3] = [" is invalid: ", "denied the request", "no matches for kind"];
-    let line = lines.find(|line| SIGNS.iter().any(|sign| line.contains(sign)))?.trim_end();
+    const SIGNS: [&str; 4] =
+        [" is invalid: ", "denied request", "denied the request", "no matches for kind"];
+    let line = lines.find(|line| SIGNS.iter().any(|sign| line.contains(sign)))?;
+    let line = strip_error_prefix(line);
 
     if line.ends_with(':')
         && let Some(reason) = lines.next().and_then(|next| next.strip_prefix("* "))
@@ -41,7 +44,7 @@ pub(super) fn forbidden(reply: &CommandOutput) -> Option<String> {
             && !line.contains(" cannot ")
             && !line.contains("service account")
     })?;
-    Some(line.trim_end().to_owned())
+    Some(strip_error_prefix(line).to_owned())
 }
 
 pub(super) fn rejected(reason: &str) -> Failure {

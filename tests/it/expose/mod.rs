@@ -37,33 +37,27 @@ fn opens_and_tests_a_node_port() {
     3. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
     4. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
       < {
-      <   "apiVersion": "v1",
-      <   "items": [
-      <     {
-      <       "apiVersion": "coordination.k8s.io/v1",
-      <       "kind": "Lease",
-      <       "metadata": {
-      <         "annotations": {
-      <           "mqctl/machine": "MACHINE",
-      <           "mqctl/pid": "PID",
-      <           "mqctl/started": "TICKS"
-      <         },
-      <         "labels": {
-      <           "app.kubernetes.io/managed-by": "mqctl",
-      <           "mqctl/release": "prodmq"
-      <         },
-      <         "name": "prodmq-mqctl",
-      <         "namespace": "rabbitmq"
-      <       },
-      <       "spec": {
-      <         "acquireTime": "NOW",
-      <         "holderIdentity": "HOLDER",
-      <         "leaseDurationSeconds": 45,
-      <         "renewTime": "NOW"
-      <       }
-      <     }
-      <   ],
-      <   "kind": "List"
+      <   "apiVersion": "coordination.k8s.io/v1",
+      <   "kind": "Lease",
+      <   "metadata": {
+      <     "annotations": {
+      <       "mqctl/machine": "MACHINE",
+      <       "mqctl/pid": "PID",
+      <       "mqctl/started": "TICKS"
+      <     },
+      <     "labels": {
+      <       "app.kubernetes.io/managed-by": "mqctl",
+      <       "mqctl/release": "prodmq"
+      <     },
+      <     "name": "prodmq-mqctl",
+      <     "namespace": "rabbitmq"
+      <   },
+      <   "spec": {
+      <     "acquireTime": "NOW",
+      <     "holderIdentity": "HOLDER",
+      <     "leaseDurationSeconds": 45,
+      <     "renewTime": "NOW"
+      <   }
       < }
     5. CHANGES kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
       < {

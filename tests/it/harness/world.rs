@@ -443,7 +443,7 @@ impl World {
     }
 
     fn normalize_call(&self, call: Call) -> Call {
-        if call.is_request && !call.has("--kubeconfig") {
+        if call.is_request && call.verb() == "get" && !call.has("--kubeconfig") {
             return call;
         }
         let normalize = |text: &String| self.normalize(text.as_bytes());

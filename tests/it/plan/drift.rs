@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 
 use crate::fixtures::charts::{external_release, use_external_chart};
 use crate::fixtures::network::with_expose;
-use crate::fixtures::releases::{stateful_set_without_drift, with_broker_status, without_drift};
+use crate::fixtures::releases::{
+    DEPLOYED_MANIFEST, stateful_set_without_drift, with_broker_status, without_drift,
+};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -125,7 +127,11 @@ fn reverts_an_image_changed_outside_helm() {
         set["spec"]["template"]["spec"]["containers"][0]["image"] = json!("rabbitmq:4.3.5");
     });
     let said = "Apply failed with 1 conflict: conflict with \"kubectl-set\" using apps/v1: .spec.template.spec.containers[name=\"rabbitmq\"].image\n";
-    world.write("cluster/conflicts", said);
+    let manifest =
+        DEPLOYED_MANIFEST.replace("  replicas:", "  podManagementPolicy: Parallel\n  replicas:");
+    world.write("cluster/manifest", &manifest);
+    world.object("next", &json!({"manifest": manifest}));
+    world.write("cluster/dry-run.StatefulSet", said);
     assert_snapshot!(told(&world), @"
     status [exit 0]
       drift         the StatefulSet uses rabbitmq:4.3.5, but the profile specifies rabbitmq:4.3.8-management: mqctl upgrade prodmq

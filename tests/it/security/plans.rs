@@ -280,7 +280,9 @@ fn revision_with(text: &str) -> Value {
         .replace("512Mi", "1Gi")
         .replace("heartbeat = 60", &format!("heartbeat = {text}"))
         .replace("{maxUnavailable: 1}", &format!("{{maxUnavailable: 1, {text}: 2}}"));
-    let manifest = format!("{changed}---\nkind: ClusterRole\nmetadata: {{name: {text}}}\n");
+    let manifest = format!(
+        "{changed}---\napiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\nmetadata: {{name: {text}}}\n"
+    );
     json!({"manifest": manifest, "hooks": [hook(text)]})
 }
 

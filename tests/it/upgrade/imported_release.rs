@@ -82,8 +82,8 @@ fn plan_explains_the_change_of_the_secret() {
 fn takes_ownership_of_changed_fields_for_helm_4() {
     let world = taken_over(&stable());
     world.write(
-        "cluster/conflicts",
-        "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using v1: .data.x\n",
+        "cluster/dry-run.StatefulSet",
+        "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
     );
     let run = world.run(&["plan", "prodmq", "-v"]).assert_exit(0);
     let order =

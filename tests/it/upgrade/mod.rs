@@ -28,7 +28,9 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::fixtures::commands::UPGRADE;
-use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
+use crate::fixtures::releases::{
+    DEPLOYED_MANIFEST, wanting_more_memory, with_edited_profile, with_next_manifest,
+};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
@@ -138,7 +140,7 @@ fn enables_feature_flags_last_and_only_on_request() {
 fn reverts_changes_of_other_programs() {
     let world = wanting_more_memory();
     world.write(
-        "cluster/conflicts",
+        "cluster/dry-run.StatefulSet",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
     );
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @r"
@@ -231,11 +233,42 @@ fn rejects_immutable_changes_before_running_helm() {
     see: mqctl explain IMMUTABLE
     ");
     let invalid = wanting_more_memory();
-    invalid.write("cluster/conflicts", "The StatefulSet \"prodmq\" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: \"2Gi\": must be less than or equal to memory limit of 1Gi\n");
+    invalid.write("cluster/dry-run.StatefulSet", "StatefulSet.apps \"prodmq\" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: \"2Gi\": must be less than or equal to memory limit of 1Gi\n");
     assert_snapshot!(refused(&invalid.run(&UPGRADE), 65), @r#"
     $ mqctl upgrade prodmq --yes   [exit 65]
-    error: the API server rejected an object: The StatefulSet "prodmq" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: "2Gi": must be less than or equal to memory limit of 1Gi; nothing was changed
+    error: the API server rejected an object: StatefulSet.apps "prodmq" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: "2Gi": must be less than or equal to memory limit of 1Gi; nothing was changed
     "#);
+}
+
+/// A policy chooses its own HTTP status, and with it the wording.
+#[test]
+fn refuses_a_change_that_a_policy_forbids() {
+    let world = wanting_more_memory();
+    let denial = "configmaps \"prodmq-config\" is forbidden: ValidatingAdmissionPolicy 'frozen' with binding 'frozen' denied request: no changes this week";
+    world.write("cluster/dry-run.ConfigMap", denial);
+
+    let error = refused(&world.run(&UPGRADE), 65);
+    assert!(error.contains(&format!("rejected an object: {denial}")), "{error}");
+}
+
+/// On a slow link, each new process spends three round trips on connecting.
+#[test]
+fn starts_no_process_for_dry_runs_or_bookkeeping() {
+    let world = with_edited_profile("", "values: {podLabels: {a: b}}\n");
+    let run = world.run(&UPGRADE).assert_exit(0);
+
+    let calls = || run.calls.iter().chain(&run.journal_calls);
+    let patterns = [
+        "kubectl * apply * --dry-run=server *",
+        r#"kubectl * create * < *"kind":"Lease"*"#,
+        "kubectl * replace * < *journal.json*",
+        r#"kubectl * patch secret * < *"kind":"Secret"*mqctl/profile*"#,
+    ];
+    for pattern in patterns {
+        let matching: Vec<_> = calls().filter(|call| call.fits(pattern)).collect();
+        let uses_proxy = !matching.is_empty() && matching.iter().all(|call| call.is_request);
+        assert!(uses_proxy, "{pattern}: {run}");
+    }
 }
 
 #[test]
@@ -248,7 +281,7 @@ fn replaces_a_field_unless_helm_would_keep_the_old_one() {
         (accepted, "", 1),
     ] {
         let world = wanting_more_memory();
-        world.write("cluster/conflicts", "The StatefulSet \"prodmq\" is invalid: spec.template.spec.initContainers[0].env[0].valueFrom: Invalid value: \"\": may not be specified when `value` is not empty\n");
+        world.write("cluster/dry-run.StatefulSet", "StatefulSet.apps \"prodmq\" is invalid: spec.template.spec.initContainers[0].env[0].valueFrom: Invalid value: \"\": may not be specified when `value` is not empty\n");
         world.respond("kubectl * replace --dry-run*", 0, replaced, "");
         world.respond("helm get metadata *", 0, metadata, "");
         let run = world.run(&UPGRADE).assert_exit(code);

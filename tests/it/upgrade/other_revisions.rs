@@ -121,7 +121,7 @@ fn a_pipeline_does_not_run_only_to_undo_a_kubectl_edit() {
     let world = installed_with("");
     let conflict =
         r#"error: Apply failed with 1 conflict: conflict with "kubectl-edit" using v1: .data.x"#;
-    world.respond("kubectl * --force-conflicts=false *", 1, "", conflict);
+    world.write("cluster/dry-run.ConfigMap", conflict);
 
     world.run(&UPGRADE).assert_exit(64).assert_unchanged();
     assert!(runs_helm(&world.run(&CONFIRM).assert_exit(0)));

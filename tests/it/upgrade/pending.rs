@@ -1,6 +1,9 @@
 //! An interrupted Helm operation on an external chart, and fields that were changed outside Helm.
 
+use serde_json::json;
+
 use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::releases::DEPLOYED_MANIFEST;
 use crate::harness::world::World;
 
 const STATUSES: [(&str, &str); 4] = [
@@ -46,8 +49,12 @@ fn takes_ownership_of_changed_fields_in_external_charts() {
         let world = World::installed();
         use_external_chart(&world, chart, "");
         world.object("release", &external_release(version));
-        let said = "error: Apply failed with 2 conflicts: conflict with \"kubectl-patch\" using policy/v1: .spec.maxUnavailable\nconflicts with \"kubectl\" with subresource \"scale\" using apps/v1:\n- .spec.replicas\n";
-        world.write("cluster/conflicts", said);
+        world.write("cluster/manifest", DEPLOYED_MANIFEST);
+        world.object("next", &json!({"manifest": DEPLOYED_MANIFEST}));
+        let patched = "Apply failed with 1 conflict: conflict with \"kubectl-patch\" using policy/v1: .spec.maxUnavailable";
+        world.write("cluster/dry-run.PodDisruptionBudget", patched);
+        let scaled = "Apply failed with 1 conflict: conflicts with \"kubectl\" with subresource \"scale\" using apps/v1:\n- .spec.replicas";
+        world.write("cluster/dry-run.StatefulSet", scaled);
         let plan = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
         for words in [
             "Reset 2 fields",
@@ -67,9 +74,10 @@ fn rejects_a_removed_api_in_a_new_revision() {
     let world = World::installed();
     use_external_chart(&world, "stable", "");
     world.object("release", &external_release("6.18.2"));
-    let words = "error: resource mapping not found for name: \"prodmq\" namespace: \"\" from \"STDIN\": no matches for kind \"PodDisruptionBudget\" in version \"policy/v1beta1\"";
-    world.write("cluster/conflicts", words);
+    let manifest = DEPLOYED_MANIFEST.replace("kind: Pod", "apiVersion: policy/v1beta1\nkind: Pod");
+    world.object("next", &json!({"manifest": manifest}));
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(65);
     run.assert_unchanged();
-    assert!(run.stderr.contains("no matches for kind"), "{run}");
+    let reason = r#"no matches for kind "PodDisruptionBudget" in version "policy/v1beta1""#;
+    assert!(run.stderr.contains(reason), "{run}");
 }

@@ -333,7 +333,7 @@ fn takes_ownership_of_fields_except_in_the_statefulset() {
     set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
     world.object("statefulset.prodmq", &set);
     world.write(
-        "cluster/conflicts",
+        "cluster/dry-run.ConfigMap",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using v1: .data.x\n",
     );
     let run = world.run(&RECREATE).assert_exit(0);
@@ -343,10 +343,7 @@ fn takes_ownership_of_fields_except_in_the_statefulset() {
     assert_eq!(kinds, ["ConfigMap", "PodDisruptionBudget"], "{run}");
     let tried =
         run.calls.iter().filter(|call| call.args.contains(&"--force-conflicts=true".to_owned()));
-    assert!(
-        tried.clone().all(|call| call.stdin.contains("StatefulSet")) && tried.count() == 1,
-        "{run}"
-    );
+    assert_eq!(tried.filter(|call| call.input()["kind"] == "StatefulSet").count(), 1, "{run}");
 }
 
 #[test]

@@ -1,14 +1,10 @@
 //! Keeps the copy of the profile and the booted image tag on mqctl's Secret up to date.
 
-use serde_json::json;
-
 use crate::engine::{Action, Impact, Step, Verb};
-use crate::kube::annotations::PROFILE;
 use crate::kube::kubectl;
 use crate::live::state::{ClusterState, ProfileMismatch};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::profile::{Release, record};
-use crate::system::process::StdinPart;
 use crate::text::printable::one_line;
 
 /// Returns a step that updates an outdated copy. The first copy is written along with the Secret.
@@ -19,14 +15,13 @@ pub(crate) fn update(release: &Release, state: &ClusterState) -> Option<Step> {
         return None;
     }
 
-    let patch = json!({"metadata": {"annotations": {PROFILE: current}}}).to_string();
     let step = Step::new(
         Impact::Additive,
         Verb::RECORD,
         "the profile",
         "so the file can be restored if it's lost",
     )
-    .run(kubectl::patch_secret(&release.target, &release.names.secret, StdinPart::Text(patch)))
+    .run(kubectl::record_profile(&release.target, &release.names.secret, &current))
     .internal();
 
     if state.owning_profile(&release.profile).is_some() {
