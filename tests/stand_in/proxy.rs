@@ -154,7 +154,7 @@ impl Request<'_> {
         };
 
         // The API server responds with the object even where kubectl doesn't print it.
-        let output = self.call(namespace, &Vec::from_iter(command.split(' ')))?;
+        let output = self.call(namespace, &command.split(' ').collect::<Vec<_>>())?;
         Ok(if self.method == "PATCH" { self.body.clone() } else { output })
     }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::{Connection, MAX_REQUESTS, message_of};
-use crate::kube::read::Reason;
 use crate::kube::{kubectl, objects};
 use crate::system::http::{JSON, Request};
 use crate::system::parallel;
@@ -23,12 +22,11 @@ impl Connection {
         input: Value,
         gives_up: &(dyn Fn(Duration) -> bool + Sync),
     ) -> CommandOutput {
-        // A chart may render a List of its own.
-        let objects: Vec<Value> =
-            kubectl::objects_in(input).into_iter().flat_map(kubectl::objects_in).collect();
+        // A chart may render a List of its own, or use `generateName`, which can't be applied.
+        let listed = kubectl::objects_in(input).into_iter().flat_map(kubectl::objects_in);
+        let objects: Vec<Value> = listed.filter(|it| !objects::name(it).is_empty()).collect();
         let results = parallel::map(&objects, MAX_REQUESTS, |object| {
-            let request = self.request_for(submission, namespace, object);
-            self.exchange(&request.map_err(|reason| reason.message())?, gives_up)
+            self.exchange(&self.request_for(submission, namespace, object)?, gives_up)
         });
 
         let mut reply = CommandOutput::printed("");
@@ -49,11 +47,13 @@ impl Connection {
         submission: Submission,
         namespace: &str,
         object: &Value,
-    ) -> Result<Request, Reason> {
-        let resource = self.resource_of(object)?;
+    ) -> Result<Request, String> {
+        let resource = self.resource_of(object).map_err(|reason| reason.message())?;
         let own_namespace = object["metadata"]["namespace"].as_str().filter(|it| !it.is_empty());
         let name = (submission != Submission::Create).then(|| objects::name(object));
-        let path = resource.path_in(own_namespace.or(Some(namespace)), name)?;
+        let path = resource
+            .path_in(own_namespace.or(Some(namespace)), name)
+            .map_err(|reason| format!("{} is invalid: {}", resource.kind, reason.message()))?;
 
         // Each has the same field manager as the command that it stands for.
         let (method, content_type, manager) = match submission {

@@ -251,6 +251,16 @@ fn refuses_a_change_that_a_policy_forbids() {
     assert!(error.contains(&format!("rejected an object: {denial}")), "{error}");
 }
 
+/// mqctl can't even ask about this object, which must not count as the API server's approval.
+#[test]
+fn rejects_a_name_that_cannot_be_part_of_a_path() {
+    let world = with_next_manifest(&DEPLOYED_MANIFEST.replace("prodmq-config", "-config"));
+    assert_snapshot!(refused(&world.run(&UPGRADE), 65), @"
+    $ mqctl upgrade prodmq --yes   [exit 65]
+    error: the API server rejected an object: ConfigMap is invalid: `-config` is not a valid name; nothing was changed
+    ");
+}
+
 /// On a slow link, each new process spends three round trips on connecting.
 #[test]
 fn starts_no_process_for_dry_runs_or_bookkeeping() {
