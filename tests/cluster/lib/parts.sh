@@ -16,7 +16,8 @@ fi
 if [ "${MQCTL_E2E_MINIMAL:-}" != 1 ] && command -v go >/dev/null; then TEST_TOOLS+=(operator); fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
 # Tests pass these to `prepare` as needed.
-ON_DEMAND=(argo-cd backup-stores book-tools cargo-deny chart-images client-image erlang flux prometheus rabbitmq-steps runners sops vm)
+ON_DEMAND=(argo-cd backup-stores book-tools cargo-deny chart-images client-image erlang flux prometheus rabbitmq-steps rabbitmq-uutils
+  runners sops vm)
 declare -A KEYS=()
 
 part_files() { # PART : its input files and directories, in addition to parts/PART
@@ -38,7 +39,7 @@ part_files() { # PART : its input files and directories, in addition to parts/PA
 part_needs() { # PART : the parts it depends on
   case $1 in
     rabbitmq-conda) echo debian rabbitmq-trixie ;;
-    rabbitmq-busybox) echo debian rabbitmq-sid ;;
+    rabbitmq-busybox | rabbitmq-uutils) echo debian rabbitmq-sid ;;
     rabbitmq-steps) echo debian rabbitmq-bookworm rabbitmq-trixie ;;
     chart-images) echo debian rabbitmq-bookworm rabbitmq-trixie && if can_download; then echo rabbitmq-steps; fi ;;
     rabbitmq-*) echo debian ;;
