@@ -7,7 +7,7 @@ use super::advice::shell;
 use super::ledger::Loss;
 use super::release::Release;
 use crate::harness::amqp::{Broker, Kind, messages};
-use crate::harness::environment::{Helm, KHEPRI, MNESIA};
+use crate::harness::environment::{Helm, KHEPRI, MNESIA, UUTILS};
 use crate::harness::family::Family;
 use crate::harness::findings::until_first;
 use crate::harness::messages::MESSAGES;
@@ -35,6 +35,7 @@ pub(super) fn tests() -> Vec<Test> {
         test("two of three in the wizard, Khepri", builtin(KHEPRI, 3), with_the_wizard),
         test("a paused survivor, Mnesia", builtin(MNESIA, 3), paused_survivor),
         test("a survivor behind ordered pods, bitnami", bitnami, restarted_survivor),
+        test("ordered pods, uutils", bitnami.with_tag(UUTILS), restarted_survivor),
         test("three of five, Khepri", builtin(KHEPRI, 5), three_of_five).alone(),
         test("three of five, Mnesia", builtin(MNESIA, 5), three_of_five).alone(),
         test("silent nodes", builtin(KHEPRI, 3), silent_nodes).alone(),

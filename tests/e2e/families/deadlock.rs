@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use super::plain_helm::{self, PASSWORD};
-use crate::harness::environment::{Helm, KHEPRI};
+use crate::harness::environment::{Helm, KHEPRI, UUTILS};
 use crate::harness::family::Family;
 use crate::harness::messages::drain;
 use crate::harness::outage::{Removed, eval, halt};
@@ -15,8 +15,8 @@ use crate::harness::world::{NAME, World};
 const NO_LEADER: &str = "KHEPRI-LEADER";
 
 pub(super) fn tests() -> Vec<Test> {
-    let test = |family: Family, store: &str, tag, code: &'static str| {
-        let name = format!("doctor names the deadlock: {}, {store}", family.word());
+    let test = |family: Family, variant: &str, tag, code: &'static str| {
+        let name = format!("doctor names the deadlock: {}, {variant}", family.word());
         let setup = Setup::family(family, Helm::Three, 2).with_tag(tag);
         setup.test(&name, move |world| is_named_and_recovered(world, family, code)).long()
     };
@@ -33,6 +33,9 @@ pub(super) fn tests() -> Vec<Test> {
             _ => tests.push(test(family, "Khepri", KHEPRI, NO_LEADER)),
         }
     }
+
+    // This chart logs to a file, which mqctl reads with the image's tools.
+    tests.push(test(Family::Groundhog2k, "uutils", UUTILS, NO_LEADER));
     tests
 }
 

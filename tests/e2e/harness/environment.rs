@@ -59,6 +59,9 @@ pub(crate) const KHEPRI: &str = "4.3.6-management";
 pub(crate) const VIA_4_2: &str = "--via=4.2.5-management";
 
 pub(crate) const BUSYBOX: &str = "4.3.6-management-alpine";
+/// Has the Rust coreutils, like the official image from 4.4 on. Only the test cluster has this tag,
+/// and only long tests may use it, because its image is built on demand.
+pub(crate) const UUTILS: &str = "4.3.6-management-uutils";
 
 /// A tag of Bitnami's image. With it, the look-alike of Bitnami's chart runs that image too.
 pub(crate) const BITNAMI_IMAGE: &str = "4.0.5";

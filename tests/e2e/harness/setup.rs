@@ -1,6 +1,8 @@
 //! The kind of release that a test begins with.
 
-use super::environment::Helm;
+use std::sync::Once;
+
+use super::environment::{Helm, UUTILS, add_images, ip_family};
 use super::family::Family;
 use super::operator;
 use super::runner::Test;
@@ -53,6 +55,11 @@ impl Setup {
 
     /// Writes the profile. Installs the operator if the chart needs it, but no release.
     pub(crate) fn world(self, name: &str) -> World {
+        if self.tag == UUTILS {
+            static IMPORT: Once = Once::new();
+            IMPORT.call_once(|| add_images(&["rabbitmq-uutils"]));
+        }
+
         let mut world = World::new(name, self.helm, self.tag, self.brokers);
         match self.chart {
             Chart::Builtin => {}
@@ -69,11 +76,12 @@ impl Setup {
         self.if_possible(Test::new(name, move || body(&mut self.world(&title))))
     }
 
-    /// Skips the test if the cluster can't run the chart.
+    /// Skips the test if the cluster can't run the chart or the image.
     pub(crate) fn if_possible(self, test: Test) -> Test {
         test.needs(
             "the image of the operator",
             self.chart != Chart::Operator || operator::is_available(),
         )
+        .needs("tests/cluster/up", self.tag != UUTILS || ip_family().is_some())
     }
 }

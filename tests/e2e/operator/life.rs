@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::diagnosis::bundle::same_findings;
 use crate::harness::amqp::{Broker, Kind};
-use crate::harness::environment::{Helm, KHEPRI, MNESIA, VIA_4_2};
+use crate::harness::environment::{Helm, KHEPRI, MNESIA, UUTILS, VIA_4_2};
 use crate::harness::kills::kill_after;
 use crate::harness::messages::drain;
 use crate::harness::messages::{MESSAGES, with_messages};
@@ -24,6 +24,7 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::operator(Helm::Three, MNESIA, 1)
             .test("install, upgrade, delete, install", life)
             .long(),
+        Setup::operator(Helm::Four, UUTILS, 1).test("whole life, uutils", life).long(),
         Setup::operator(Helm::Four, KHEPRI, 1)
             .test("adopts an existing RabbitmqCluster", adopted)
             .long(),

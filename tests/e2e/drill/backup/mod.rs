@@ -15,7 +15,7 @@ use serde_json::json;
 use super::advice::shell;
 use super::ledger::Loss;
 use super::release::Release;
-use crate::harness::environment::{BITNAMI_IMAGE, BUSYBOX, Helm, KHEPRI, MNESIA, OLD};
+use crate::harness::environment::{BITNAMI_IMAGE, BUSYBOX, Helm, KHEPRI, MNESIA, OLD, UUTILS};
 use crate::harness::family::Family;
 use crate::harness::outage::{assert_no_trace, eval};
 use crate::harness::runner::Test;
@@ -41,6 +41,7 @@ pub(crate) fn tests() -> Vec<Test> {
         ledger("operator", operator(3)).long(),
         test("ledger, chart bitnami", bitnami, verified_round_trip).long(),
         test("ledger, BusyBox", builtin(BUSYBOX, 1), verified_round_trip).long(),
+        test("ledger, uutils", builtin(UUTILS, 1), verified_round_trip).long(),
         ledger("helper pods", Setup::family(Family::CloudPirates, Helm::Four, 3)).long(),
         test("two rounds on 3.10", builtin(OLD, 3), two_rounds).long(),
         test("delays, 1 on Khepri", builtin(KHEPRI, 1), delays::one_broker).long(),
@@ -69,6 +70,7 @@ pub(crate) fn tests() -> Vec<Test> {
             .long()
             .on_test_cluster("ipv4"),
         test("other volumes", builtin(KHEPRI, 3), volumes::smaller).long(),
+        test("other volumes, uutils", builtin(UUTILS, 1), volumes::only_smaller).long(),
         test("other volumes, operator", operator(1), volumes::refused).long(),
         test("other class", builtin(MNESIA, 1), volumes::other_class)
             .long()

@@ -32,6 +32,10 @@ pub(super) fn smaller(release: &mut Release) {
     move_to(release, &json!({"size": "512Mi"}), &["Copied and verified"]);
 }
 
+pub(super) fn only_smaller(release: &mut Release) {
+    move_to(release, &json!({"size": "512Mi"}), &[]);
+}
+
 pub(super) fn other_class(release: &mut Release) {
     move_to(release, &json!({"class": "small", "size": "100Mi"}), &[]);
 }

@@ -6,13 +6,14 @@ use lapin::options::{BasicPublishOptions, ConfirmSelectOptions};
 use super::{Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
 use crate::drill::release::Release;
 use crate::harness::amqp::{self, Broker, Kind};
-use crate::harness::environment::{Helm, MNESIA, OLD};
+use crate::harness::environment::{Helm, MNESIA, OLD, UUTILS};
 use crate::harness::outage::{BOOT, eval, halt};
 use crate::harness::setup::Setup;
 
 const DATA: &str = "/var/lib/rabbitmq/mnesia";
 const ONE_ON_3_10: Setup = Setup::builtin(Helm::Three, OLD, 1);
 const ONE_ON_MNESIA: Setup = Setup::builtin(Helm::Four, MNESIA, 1);
+const ONE_WITH_UUTILS: Setup = Setup::builtin(Helm::Four, UUTILS, 1);
 const STREAM_SEGMENT: &str = "rabbit@*/stream/*/*.segment";
 
 pub(super) fn rows() -> Vec<Fault> {
@@ -40,6 +41,9 @@ pub(super) fn rows() -> Vec<Fault> {
             zero(release, "rabbit@*/cluster_nodes.config");
         }),
         repaired("the hints of the quorum queues are zeroed", ONE_BROKER, |release| {
+            zero(release, "rabbit@*/quorum/*/meta.dets");
+        }),
+        repaired("the hints of the quorum queues are zeroed, uutils", ONE_WITH_UUTILS, |release| {
             zero(release, "rabbit@*/quorum/*/meta.dets");
         }),
         repaired("the names of the Raft members are zeroed", ONE_BROKER, |release| {

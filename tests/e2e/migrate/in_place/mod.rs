@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use self::identity::Identity;
 use crate::drill::ledger::{Ledger, Loss};
 use crate::families::plain_helm::{self, assert_hidden};
-use crate::harness::environment::{BITNAMI_IMAGE, Helm};
+use crate::harness::environment::{BITNAMI_IMAGE, Helm, UUTILS};
 use crate::harness::family::Family;
 use crate::harness::findings::{DOCTOR, problems};
 use crate::harness::nodes::signal_broker;
@@ -34,6 +34,10 @@ pub(super) fn tests() -> Vec<Test> {
 
     vec![
         bitnami(Helm::Four, 1).test("switch in place", |world| one_broker(world)),
+        bitnami(Helm::Four, 1)
+            .with_tag(UUTILS)
+            .test("switch in place, uutils", |world| one_broker(world))
+            .long(),
         with_own_image(Helm::Four, 3)
             .test("leave Bitnami", |world| leave_bitnami::follow_the_page(world))
             .long()
