@@ -2,19 +2,21 @@
 //! reject, and users that anyone can log in as, are errors. Entries that import but won't work are
 //! warnings.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use serde_json::{Map, Value};
 
+use super::diff::pairs;
 use super::document::text_field;
 use super::known::{self, Support};
 use super::left_out::{ImportFilter, ImportPurpose, Reason, is_built_in};
 use super::{DefinitionsDocument, KINDS, users};
 use crate::chart::ChartRef;
 use crate::profile::Profile;
+use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::helm::chart_change::BUILTIN_PLUGINS;
 use crate::rabbitmq::plugins;
-use crate::rabbitmq::versions::{NEWEST_TESTED, Series};
+use crate::rabbitmq::versions::{Series, Version};
 use crate::system::secret::placeholder::variables_in;
 use crate::system::yaml::walk;
 
@@ -42,7 +44,9 @@ struct Checker<'a> {
     own_user: &'a str,
     filter: &'a ImportFilter<'a>,
     /// `None` if the image tag doesn't include a version.
-    series: Option<Series>,
+    version: Option<Version>,
+    /// The likely type of a queue for which the file specifies none.
+    likely_queue_type: &'static str,
     /// The plugins that the profile enables.
     plugins: Vec<String>,
     /// Whether the profile lists all plugins, as it does for the built-in chart.
@@ -65,7 +69,8 @@ pub(super) fn find(
         content,
         own_user,
         filter: &filter,
-        series: Series::parse(&profile.image.tag),
+        version: known::release(&profile.image.tag),
+        likely_queue_type: profile.default_queue_type().map_or("classic", DefaultQueueType::as_str),
         plugins,
         lists_plugins,
         faults: Vec::new(),
@@ -98,8 +103,8 @@ impl<'a> Checker<'a> {
         self.check_variables();
     }
 
-    fn series(&self) -> Series {
-        self.series.unwrap_or(NEWEST_TESTED)
+    fn version(&self) -> Version {
+        self.version.unwrap_or(Version(known::NEWEST, u64::MAX))
     }
 
     fn names(&self, kind: &str) -> HashSet<String> {
@@ -129,7 +134,7 @@ impl<'a> Checker<'a> {
     /// Reports an error if mqctl's tables cover the image's version. Otherwise it's only a warning,
     /// because RabbitMQ might accept the value.
     fn refused(&mut self, path: String, text: String) {
-        let is_error = self.series.is_some_and(|series| series <= NEWEST_TESTED);
+        let is_error = self.version.is_some_and(|version| version.0 <= known::NEWEST);
         self.faults.push(Fault { path, text, is_error });
     }
 
@@ -187,6 +192,10 @@ impl<'a> Checker<'a> {
             self.require(path, &subject, component, known::component(component));
             if component == "shovel" {
                 self.check_shovel(index, name, &parameter, &queues);
+            } else if component == "operator_policy" {
+                let path = format!("parameters/{index}/value");
+                let subject = format!("operator policy `{name}`");
+                self.check_policy(&path, &subject, &parameter["value"], known::operator_policy_key);
             }
         }
     }
@@ -215,37 +224,47 @@ impl<'a> Checker<'a> {
     }
 
     fn check_policies(&mut self) {
-        const TARGETS: [&str; 6] =
-            ["all", "queues", "exchanges", "classic_queues", "quorum_queues", "streams"];
-
         for (index, policy) in self.imported("policies") {
             let subject = format!("policy `{}`", text_field(&policy, "name"));
-            let path = format!("policies/{index}/definition");
+            self.check_policy(&format!("policies/{index}"), &subject, &policy, known::policy_key);
+        }
+    }
 
-            let mut removed = Vec::new();
-            for key in policy["definition"].as_object().into_iter().flat_map(Map::keys) {
-                match known::policy_key(key, self.series()) {
-                    Support::Removed(_) => removed.push(format!("`{key}`")),
-                    support => self.require(format!("{path}/{key}"), &subject, key, support),
-                }
+    fn check_policy(
+        &mut self,
+        path: &str,
+        subject: &str,
+        policy: &Value,
+        support_for: fn(&str, Version) -> Support,
+    ) {
+        let mut removed = Vec::new();
+        for key in pairs(&policy["definition"]).unwrap_or_default().into_keys() {
+            match support_for(key, self.version()) {
+                Support::Removed(_) => removed.push(format!("`{key}`")),
+                support => self.require(format!("{path}/definition/{key}"), subject, key, support),
             }
-            if !removed.is_empty() {
+        }
+        if !removed.is_empty() {
+            let text = format!(
+                "{subject}: RabbitMQ 4.0 removed mirrored queues and rejects {}; remove the \
+                 mirroring keys and use quorum queues: `\"arguments\": \
+                 {{\"x-queue-type\": \"quorum\"}}`",
+                removed.join(", ")
+            );
+            self.refused(format!("{path}/definition"), text);
+        }
+
+        let Some(target) = policy["apply-to"].as_str() else { return };
+        let path = format!("{path}/apply-to");
+        match known::policy_target(target, self.version()) {
+            Support::Unknown => {
                 let text = format!(
-                    "{subject}: RabbitMQ 4.0 removed mirrored queues and rejects {}; remove \
-                     the mirroring keys and use quorum queues: `\"arguments\": \
-                     {{\"x-queue-type\": \"quorum\"}}`",
-                    removed.join(", ")
+                    "{subject}: expected one of all, queues, exchanges, classic_queues, \
+                     quorum_queues, streams, found `{target}`"
                 );
-                self.refused(path, text);
+                self.error(path, text);
             }
-
-            if let Some(target) = policy["apply-to"].as_str()
-                && !TARGETS.contains(&target)
-            {
-                let text =
-                    format!("{subject}: expected one of {}, found `{target}`", TARGETS.join(", "));
-                self.error(format!("policies/{index}/apply-to"), text);
-            }
+            support => self.require(path, subject, target, support),
         }
     }
 
@@ -258,39 +277,88 @@ impl<'a> Checker<'a> {
 
             let kind = text_field(&exchange, "type");
             let path = format!("exchanges/{index}/type");
-            let support = known::exchange_type(kind, self.series());
+            let support = known::exchange_type(kind, self.version());
             self.require(path, &format!("exchange `{name}`"), kind, support);
         }
     }
 
     fn check_queues(&mut self) {
+        let default_types = self.default_queue_types();
+
         for (index, queue) in self.imported("queues") {
             let name = text_field(&queue, "name");
             let arguments = &queue["arguments"];
             let path = format!("queues/{index}/arguments");
 
-            let kind = arguments["x-queue-type"].as_str().unwrap_or("classic");
-            if !matches!(kind, "classic" | "quorum" | "stream") {
-                let text = format!(
-                    "queue `{name}`: expected type classic, quorum or stream, found `{kind}`"
-                );
-                self.refused(format!("{path}/x-queue-type"), text);
+            if let Some(kind) = arguments["x-queue-type"].as_str() {
+                self.check_queue_type(format!("{path}/x-queue-type"), name, kind);
             }
 
-            for &key in known::refused_arguments(kind) {
-                if !arguments[key].is_null() {
-                    let text =
-                        format!("queue `{name}`: {kind} queues don't support `{key}`; remove it");
-                    self.refused(format!("{path}/{key}"), text);
-                }
-            }
+            let default_type = default_types.get(text_field(&queue, "vhost"));
+            self.check_arguments(&path, &queue, default_type.map(String::as_str));
 
-            if !arguments["x-ha-policy"].is_null() && self.series() >= Series(4, 0) {
+            if !arguments["x-ha-policy"].is_null() && self.version().0 >= Series(4, 0) {
                 let text = format!(
                     "queue `{name}`: RabbitMQ 4.0 removed mirrored queues; use \
                      `x-queue-type: quorum`"
                 );
                 self.warn(format!("{path}/x-ha-policy"), text);
+            }
+        }
+    }
+
+    /// Returns the default queue type of each virtual host that has one in the file.
+    fn default_queue_types(&self) -> HashMap<String, String> {
+        let mut types = HashMap::new();
+        for vhost in self.content.entries("vhosts") {
+            if let Some(kind @ ("classic" | "quorum" | "stream")) =
+                vhost["metadata"]["default_queue_type"].as_str()
+            {
+                types.insert(text_field(&vhost, "name").to_owned(), kind.to_owned());
+            }
+        }
+        types
+    }
+
+    fn check_queue_type(&mut self, path: String, name: &str, kind: &str) {
+        match known::queue_type(kind, self.version()) {
+            Support::Unknown => {
+                let text = format!(
+                    "queue `{name}`: expected type classic, quorum or stream, found `{kind}`"
+                );
+                self.refused(path, text);
+            }
+            support => self.require(path, &format!("queue `{name}`"), kind, support),
+        }
+    }
+
+    /// Reports the arguments that the queue's type doesn't support. Where the outcome depends on
+    /// the brokers, that's only a warning.
+    fn check_arguments(&mut self, path: &str, queue: &Value, default_type: Option<&str>) {
+        let name = text_field(queue, "name");
+        let arguments = &queue["arguments"];
+
+        // An import applies default queue types from 3.11 on.
+        let default_type =
+            if self.version().0 < Series(3, 11) { Some("classic") } else { default_type };
+        let known_type = arguments["x-queue-type"].as_str().or(default_type);
+        let kind = known_type.unwrap_or(self.likely_queue_type);
+
+        for key in arguments.as_object().into_iter().flat_map(Map::keys) {
+            if !known::refuses_argument(kind, key, self.version()) {
+                continue;
+            }
+
+            let path = format!("{path}/{key}");
+            let problem = format!("queue `{name}`: {kind} queues don't support `{key}`");
+            if known_type.is_none() {
+                let advice = "the import will fail if that's the default type; set `x-queue-type`";
+                self.warn(path, format!("{problem}, so {advice}"));
+            } else if self.version().0 > Series(3, 10) && known::once_ignored_argument(kind, key) {
+                let advice = "the import will fail unless the queue already exists";
+                self.warn(path, format!("{problem}, so {advice}"));
+            } else {
+                self.refused(path, format!("{problem}; remove it"));
             }
         }
     }
@@ -403,6 +471,10 @@ impl<'a> Checker<'a> {
             }
             Support::Removed(since) => {
                 let text = format!("{subject}: RabbitMQ {since} removed `{word}`; delete it");
+                self.refused(path, text);
+            }
+            Support::NotForOperators => {
+                let text = format!("{subject}: only regular policies can set `{word}`");
                 self.refused(path, text);
             }
             Support::Unknown => {

@@ -114,8 +114,60 @@ fn refuses_what_only_a_newer_version_accepts() {
     let old = checked(&definitions, "image: {tag: 3.13.7-management}\n", 65);
 
     assert!(old.contains("`x-local-random` requires RabbitMQ 4.0"), "{old}");
-    assert!(old.contains("`delayed-retry-min` requires RabbitMQ 4.1"), "{old}");
+    assert!(old.contains("`delayed-retry-min` requires RabbitMQ 4.3.1"), "{old}");
     checked(&definitions, "", 0);
+}
+
+#[test]
+fn checks_policies_against_the_patch_release() {
+    let definitions = json!({
+        "policies": [{"vhost": "/", "name": "retry", "pattern": ".*", "definition": {"delayed-retry-min": 5}}],
+    });
+    let old = checked(&definitions, "image: {tag: 4.3.0-management}\n", 65);
+    assert!(old.contains("`delayed-retry-min` requires RabbitMQ 4.3.1"), "{old}");
+
+    for tag in ["4.3.1-management", "4.3-management"] {
+        checked(&definitions, &format!("image: {{tag: {tag}}}\n"), 0);
+    }
+}
+
+#[test]
+fn checks_operator_policies() {
+    let with = |definition: Value| {
+        let value = json!({"pattern": ".*", "apply-to": "quorum_queues", "definition": definition});
+        json!({"parameters": [{"vhost": "/", "component": "operator_policy", "name": "cap", "value": value}]})
+    };
+
+    let said = checked(&with(json!({"dead-letter-exchange": "dead", "ha-mode": "all"})), "", 65);
+    assert!(said.contains("only regular policies can set `dead-letter-exchange`"), "{said}");
+    assert!(said.contains("removed mirrored queues and rejects `ha-mode`"), "{said}");
+
+    // Older versions of `rabbitmqctl` export the definition as a list of pairs.
+    let overflow = with(json!([["overflow", "drop-head"]]));
+    let old = checked(&overflow, "image: {tag: 3.11.28-management}\n", 65);
+    assert!(old.contains("`overflow` requires RabbitMQ 3.12.7"), "{old}");
+    assert!(old.contains("`quorum_queues` requires RabbitMQ 3.12"), "{old}");
+    checked(&overflow, "", 0);
+}
+
+#[test]
+fn only_warns_about_arguments_that_the_brokers_might_accept() {
+    let with = |default_type: Value, arguments: Value| {
+        json!({
+            "vhosts": [{"name": "/", "metadata": {"default_queue_type": default_type}}],
+            "queues": [{"vhost": "/", "name": "a", "durable": true, "arguments": arguments}],
+        })
+    };
+    let limit = || json!({"x-delivery-limit": 5});
+
+    checked(&with(json!("classic"), limit()), "", 65);
+    let said = checked(&with(json!("quorum"), limit()), "", 0);
+    assert!(!said.contains("x-delivery-limit"), "{said}");
+    let said = checked(&with(Value::Null, limit()), "", 0);
+    assert!(said.contains("will fail if that's the default type"), "{said}");
+
+    let said = checked(&with(json!("classic"), json!({"x-consumer-timeout": 60000})), "", 0);
+    assert!(said.contains("will fail unless the queue already exists"), "{said}");
 }
 
 #[test]
