@@ -15,6 +15,10 @@ impl Kind {
     pub(super) fn grants_access(&self) -> bool {
         matches!(self.key, "users" | "permissions" | "topic_permissions")
     }
+
+    pub(super) fn is_permission(&self) -> bool {
+        matches!(self.key, "permissions" | "topic_permissions")
+    }
 }
 
 /// Returns a user's tags or a permission's patterns. Other kinds grant nothing.
@@ -86,6 +90,21 @@ pub(super) fn kept(
         user(kind, entry).is_some_and(|name| users.contains(name))
             && !changed.contains(&kind.describe(entry))
     })
+}
+
+/// Returns whether the entry changes the rules for a client that's already connected. A user's
+/// first permission in a virtual host doesn't, but a first topic permission does.
+pub(super) fn replaces_access(kind: &Kind, desired: &Value, existing: Option<&Value>) -> bool {
+    let differs = |fields: &[&str], existing: &Value| {
+        fields.iter().any(|field| desired[*field] != existing[*field])
+    };
+    match kind.key {
+        "permissions" => existing.is_some_and(|existing| differs(&PATTERNS, existing)),
+        "topic_permissions" => {
+            existing.is_none_or(|existing| differs(&["write", "read"], existing))
+        }
+        _ => false,
+    }
 }
 
 /// Returns whether the entry might deny something that its user can currently do. A user without a

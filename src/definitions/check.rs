@@ -9,9 +9,10 @@ use serde_json::Value;
 
 use super::content::{invalid, parse, read_document};
 use super::faults::{self, Fault};
+use super::harm::{CutOff, Harm};
 use super::{
     Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile, Import, KINDS, LeftOut,
-    access, limits, position,
+    access, position,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{InvalidProfile, Profile};
@@ -201,16 +202,17 @@ impl CheckedDefinitions {
         access::admissions(&self.content.document, self.definitions.administrator(), is_new)
     }
 
-    /// Returns the first import onto volumes that already hold data, when no broker is running to
-    /// report its queues.
+    /// Returns the first import onto volumes that already hold data, when no broker can report its
+    /// queues.
     ///
     /// # Errors
     /// The file is invalid. The error lists every problem.
-    pub(crate) fn import_into_unknown(self) -> Result<Import, Failure> {
+    pub(crate) fn import_into_unknown(self, cut_offs: Vec<CutOff>) -> Result<Import, Failure> {
         let limits = self.content.limit_warnings();
         let mut import = self.import()?;
-        import.harm = (!limits.is_empty()).then_some(limits::HARM);
+        import.harm = Harm::of(!limits.is_empty(), &cut_offs);
         import.warnings.extend(limits);
+        import.warnings.extend(cut_offs.into_iter().map(|cut_off| cut_off.warning));
         Ok(import)
     }
 }

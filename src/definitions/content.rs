@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::document::text_field;
+use super::harm::Harm;
 use super::queue_types::QueueTypes;
 use super::{DefinitionsDiff, DefinitionsDocument, ImportPurpose, LeftOut, diff, left_out};
 use crate::error::{ErrorKind, Failure};
@@ -64,16 +65,11 @@ pub struct Import {
     pub access: Vec<String>,
     /// How the import could harm existing messages and clients. If set, the user has to confirm
     /// with the release name.
-    pub harm: Option<&'static str>,
+    pub(crate) harm: Option<Harm>,
     /// Entries that are missing or different on the broker. `None` for the first import.
     pub diff: Option<DefinitionsDiff>,
     /// Warnings about entries that RabbitMQ accepts but that won't work.
     pub warnings: Vec<String>,
-}
-
-impl Import {
-    /// The `harm` of an import that deletes nothing.
-    pub(crate) const LOST_ACCESS: &'static str = "clients may lose access";
 }
 
 /// A kind of definition: its key in the file, its singular noun, and the fields that identify an

@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::changes::{Change, ChangeKind};
+use super::harm::{CutOff, Harm, PermissionChanges};
 use super::left_out::{is_built_in, restricts};
-use super::{Definitions, DefinitionsDocument, Import, KINDS, Kind, access, limits};
-use crate::rabbitmq::connections::Connections;
-use crate::rabbitmq::definitions::Identity;
+use super::{Definitions, DefinitionsDocument, KINDS, Kind, access, limits};
 use crate::rabbitmq::versions::Series;
 use crate::rabbitmq::well_known_passwords::{self, HashFault};
 use crate::text::plurals::named;
@@ -33,10 +32,9 @@ pub struct DefinitionsDiff {
     limits: Vec<String>,
     /// A line for each added or changed user and permission, and for the access those users keep.
     access: Vec<String>,
-    /// Permissions that might deny something their user can currently do.
-    restricted: Vec<Identity>,
-    /// A warning for each entry in `restricted` whose user is connected.
-    cut_off: Vec<String>,
+    pub(crate) permissions: PermissionChanges,
+    /// The changes in `permissions` that affect connected clients. It takes a broker to tell.
+    pub(crate) cut_offs: Vec<CutOff>,
 }
 
 impl DefinitionsDiff {
@@ -123,36 +121,12 @@ impl DefinitionsDiff {
             }
         };
         self.access.push(line);
-
-        if access::may_revoke_access(kind, desired, existing) {
-            self.restricted.push(kind.identify(desired));
-        }
-    }
-
-    pub(crate) fn restricts_permissions(&self) -> bool {
-        !self.restricted.is_empty()
-    }
-
-    /// Records which of the restricted permissions are in use.
-    pub(crate) fn consider(&mut self, connections: &Connections) {
-        for permission in &self.restricted {
-            if let Some(clients) = permission.clients()
-                && let Some(usage) = connections.describe_use(&clients)
-            {
-                let name = &permission.description;
-                self.cut_off.push(format!("{name} may become more restrictive, and {usage}"));
-            }
-        }
+        self.permissions.add(kind, desired, existing);
     }
 
     /// Summarizes how the import could harm messages and clients.
-    pub(crate) fn harm(&self) -> Option<&'static str> {
-        match (self.limits.is_empty(), self.cut_off.is_empty()) {
-            (true, true) => None,
-            (false, true) => Some(limits::HARM),
-            (true, false) => Some(Import::LOST_ACCESS),
-            (false, false) => Some("a policy may delete messages, and clients may lose access"),
-        }
+    pub(crate) fn harm(&self) -> Option<Harm> {
+        Harm::of(self.adds_limits(), &self.cut_offs)
     }
 
     /// Returns whether a policy in the file may delete messages or queues.
@@ -162,7 +136,8 @@ impl DefinitionsDiff {
 
     /// Returns the reasons for `harm`.
     pub(crate) fn risk_warnings(&self) -> Vec<String> {
-        [&self.limits[..], &self.cut_off].concat()
+        let cut_offs = self.cut_offs.iter().map(|cut_off| &cut_off.warning);
+        self.limits.iter().chain(cut_offs).cloned().collect()
     }
 
     pub(super) fn access(&self) -> &[String] {

@@ -83,7 +83,7 @@ impl DefinitionsDocument {
     }
 
     /// Returns the version of the broker that exported the definitions.
-    pub(super) fn version(&self) -> Option<&str> {
+    pub(crate) fn version(&self) -> Option<&str> {
         ["rabbitmq_version", "rabbit_version"]
             .iter()
             .find_map(|key| self.fields.get(*key)?.as_str())

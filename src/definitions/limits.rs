@@ -14,8 +14,6 @@ use crate::rabbitmq::definitions::Identity;
 use crate::system::pattern::may_match;
 use crate::text::plurals::named;
 
-pub(super) const HARM: &str = "a policy may delete messages";
-
 /// Policy keys that delete old or repeatedly redelivered messages, or an unused queue.
 const AGE_LIMITS: [&str; 4] = ["delivery-limit", "expires", "max-age", "message-ttl"];
 

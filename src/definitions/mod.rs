@@ -17,6 +17,7 @@ pub mod content;
 mod diff;
 mod document;
 mod faults;
+pub(crate) mod harm;
 mod known;
 mod left_out;
 mod limits;

@@ -280,7 +280,8 @@ fn prepare_import(
 
     context.require_tools_for(&release.target)?;
     let (state, pod, exported) = fetch_when_ready(context, release)?;
-    let diff = compare::compare(context, target, &pod, &checked.content, &exported)?;
+    let broker = compare::Broker::exporter(target, &pod, &exported);
+    let diff = compare::compare(context, broker, &checked.content, &exported)?;
 
     let pruning = match on_surplus {
         OnSurplus::Ignore => Pruning::default(),
@@ -290,7 +291,7 @@ fn prepare_import(
         }
         OnSurplus::Delete => {
             let surplus = checked.content.surplus(&exported, profile);
-            compare::fetch_pruning(context, target, &pod, surplus, &checked.content, &exported)?
+            compare::fetch_pruning(context, broker, surplus, &checked.content, &exported)?
         }
     };
     // An export can be many megabytes.

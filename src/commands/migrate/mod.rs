@@ -5,6 +5,7 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::context::operation::OperationKind;
+use crate::definitions::harm::PermissionChanges;
 use crate::diagnosis::finding::Fix;
 use crate::diagnosis::way_to_profile::Way;
 use crate::engine::Plan;
@@ -15,6 +16,7 @@ use crate::helm::manifest_diff::{is_kept, object_name};
 use crate::kube::objects;
 use crate::live::state::{ClusterState, Unfinished, helm_records};
 use crate::live::{Live, discovery};
+use crate::operations::definitions::compare::{Broker, fetch_cut_offs};
 use crate::operations::definitions::{backup, export_first};
 use crate::operations::deploy::request::{DeployCommand, Mode, OptIns};
 use crate::operations::deploy::{preconditions, prepare};
@@ -213,10 +215,19 @@ fn side_by_side(
         queues::keep(context, &old, profile)?
     };
     let mut missing = Vec::new();
+    let mut cut_offs = Vec::new();
     if is_installed {
         let mut desired = old.fetch_definitions(context, profile)?;
         desired.set_queue_types(queues.types);
-        missing = desired.missing(&backup::fetch(context, &endpoint.target, &endpoint.pod)?);
+        let exported = backup::fetch(context, &endpoint.target, &endpoint.pod)?;
+        missing = desired.missing(&exported);
+
+        // If anything is missing, everything is imported again, and clients may have moved by now.
+        if !missing.is_empty() {
+            let broker = Broker::exporter(&endpoint.target, &endpoint.pod, &exported);
+            let changes = PermissionChanges::of(&desired, Some(&exported));
+            cut_offs = fetch_cut_offs(context, broker, &changes)?;
+        }
     }
 
     let is_fresh = old.state.migration().is_none() && !profile.uses_operator();
@@ -239,6 +250,7 @@ fn side_by_side(
         install: installation.plan,
         queues,
         missing: &missing,
+        cut_offs: &cut_offs,
         backup: backup::file(context, &old.release.target)?,
     })?;
 

@@ -92,8 +92,11 @@ pub(crate) fn plan(
     let exporter = Exporter::find(context, &release.target, &pods)?;
 
     let dir = BackupDir::of(context, &release.target)?;
-    let source = SourceInput { release, state: &state, dir: &dir, exporter: exporter.as_ref() }
+    let mut source = SourceInput { release, state: &state, dir: &dir, exporter: exporter.as_ref() }
         .select(args)?;
+    if is_replaced && let Some(pod) = state.ready().next() {
+        source.consider_clients(context, release, pod)?;
+    }
     let inventory = match &exporter {
         Some(exporter) => ask_broker(context, release, &exporter.pod, credentials)?,
         None => None,

@@ -5,11 +5,17 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use super::RebuildArgs;
-use crate::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Import};
+use crate::context::Context;
+use crate::definitions::harm::{Harm, OnPermissionChange, PermissionChanges};
+use crate::definitions::{
+    Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile, Import,
+};
 use crate::error::{ErrorKind, Failure};
 use crate::live::journal::Rebuild;
 use crate::live::state::ClusterState;
+use crate::operations::definitions::backup;
 use crate::operations::definitions::backup_dir::BackupDir;
+use crate::operations::definitions::compare::{Broker, fetch_cut_offs};
 use crate::operations::definitions::export_first::{Exporter, no_export};
 use crate::profile::Release;
 use crate::text::mqctl;
@@ -20,6 +26,34 @@ pub(super) struct DefinitionsSource {
     pub(super) warning: Option<String>,
     /// The entries overridden by the profile's `definitions` file, which is imported last.
     pub(super) overridden: Option<String>,
+}
+
+impl DefinitionsSource {
+    /// For a rebuild that was interrupted after the new brokers started, since clients may have
+    /// connected to them in the meantime.
+    pub(super) fn consider_clients(
+        &mut self,
+        context: &Context,
+        release: &Release,
+        pod: &str,
+    ) -> Result<()> {
+        let Release { profile, target, .. } = release;
+        let Some(import) = &mut self.import else { return Ok(()) };
+
+        // Without an export, every permission in the backup counts as a possible change.
+        let exported = backup::fetch(context, target, pod).ok();
+        context.stop_if_interrupted()?;
+        let changes = PermissionChanges::of(&import.definitions.read()?, exported.as_ref());
+
+        let version = exported.as_ref().and_then(DefinitionsDocument::version);
+        let on_permission_change = OnPermissionChange::of(version.or(Some(&profile.image.tag)));
+        let broker = Broker { target, pod, on_permission_change };
+        let cut_offs = fetch_cut_offs(context, broker, &changes)?;
+
+        import.harm = Harm::of(false, &cut_offs);
+        import.warnings.extend(cut_offs.into_iter().map(|cut_off| cut_off.warning));
+        Ok(())
+    }
 }
 
 pub(super) struct SourceInput<'a> {

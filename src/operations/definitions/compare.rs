@@ -5,6 +5,7 @@ use anyhow::Result;
 use super::backup;
 use super::prune::{Pruning, Surplus};
 use crate::context::Context;
+use crate::definitions::harm::{CutOff, OnPermissionChange, PermissionChanges};
 use crate::definitions::{Definitions, DefinitionsDiff, DefinitionsDocument};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
@@ -12,20 +13,46 @@ use crate::rabbitmq::connections::{self, Connections};
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::queues::{self, ClusterQueues};
 
-/// Compares the file with the export. If the import restricts any permissions, also checks which
-/// clients are connected.
+/// The broker to ask about its clients.
+#[derive(Clone, Copy)]
+pub(crate) struct Broker<'a> {
+    pub(crate) target: &'a Target,
+    pub(crate) pod: &'a str,
+    /// Follows from the version that will be running when the definitions change.
+    pub(crate) on_permission_change: OnPermissionChange,
+}
+
+impl<'a> Broker<'a> {
+    /// The broker that made this export, for a plan that doesn't change its version.
+    pub(crate) fn exporter(target: &'a Target, pod: &'a str, export: &DefinitionsDocument) -> Self {
+        Self { target, pod, on_permission_change: OnPermissionChange::of_exporter(export) }
+    }
+}
+
+/// Compares the file with the export, for an import of just the differences.
 pub(crate) fn compare(
     context: &Context,
-    target: &Target,
-    pod: &str,
+    broker: Broker<'_>,
     file: &Definitions,
     exported: &DefinitionsDocument,
 ) -> Result<DefinitionsDiff> {
     let mut diff = DefinitionsDiff::for_restore(file, exported);
-    if diff.restricts_permissions() {
-        diff.consider(&fetch_connections(context, target, pod)?);
-    }
+    diff.cut_offs = fetch_cut_offs(context, broker, &diff.permissions)?;
     Ok(diff)
+}
+
+/// Finds the changes that would disconnect clients or lock them out. Every import into brokers that
+/// may have clients has to check this.
+pub(crate) fn fetch_cut_offs(
+    context: &Context,
+    broker: Broker<'_>,
+    changes: &PermissionChanges,
+) -> Result<Vec<CutOff>> {
+    let Broker { target, pod, on_permission_change } = broker;
+    if !changes.affect_clients(on_permission_change) {
+        return Ok(Vec::new());
+    }
+    Ok(changes.cut_offs(on_permission_change, &fetch_connections(context, target, pod)?))
 }
 
 fn fetch_connections(context: &Context, target: &Target, pod: &str) -> Result<Connections> {
@@ -35,8 +62,7 @@ fn fetch_connections(context: &Context, target: &Target, pod: &str) -> Result<Co
 /// Asks the broker which of the entries are in use.
 pub(crate) fn fetch_pruning(
     context: &Context,
-    target: &Target,
-    pod: &str,
+    broker: Broker<'_>,
     surplus: Vec<Identity>,
     file: &Definitions,
     exported: &DefinitionsDocument,
@@ -45,6 +71,7 @@ pub(crate) fn fetch_pruning(
         return Ok(Pruning::default());
     }
 
+    let Broker { target, pod, on_permission_change } = broker;
     let mut cluster = ClusterQueues::default();
     if surplus.iter().any(|entry| matches!(entry.kind, "queues" | "vhosts")) {
         let reply = context.tools.run(&queues::list_with_counts(target, pod))?;
@@ -68,6 +95,7 @@ pub(crate) fn fetch_pruning(
         entries: surplus,
         cluster,
         connections,
+        on_permission_change,
         needed_policies,
         protected_vhosts: exported.protected_vhosts(),
     };

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use super::backup;
 use super::tasks::{ImportDefinitions, compare_definitions};
+use crate::definitions::harm::{ClientHarm, Harm};
 use crate::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
 use crate::engine::{Action, Danger, Impact, Loss, Plan, Step, Verb};
 use crate::error::Failure;
@@ -30,16 +31,23 @@ pub(crate) fn action(target: &Target, pod: &str, definitions: &DefinitionsFile) 
     .into()
 }
 
+impl Harm {
+    pub(crate) fn impact(self) -> Impact {
+        Impact::Destructive(match self {
+            Self::Clients(ClientHarm::Disconnect) => Danger::DisconnectsClients,
+            Self::Clients(ClientHarm::LostAccess) => Danger::LocksClientsOut,
+            Self::Messages(_) => Danger::MayLoseData,
+        })
+    }
+}
+
 impl Import {
     /// The step that imports the definitions. It's up to the caller to verify them. Set `prunes` if
     /// a later step deletes definitions.
     pub(crate) fn step(&self, target: &Target, pod: &str, prunes: bool) -> Step {
         let file = self.definitions.file.file_name().unwrap_or_default().to_string_lossy();
         let (impact, remark) = match (self.harm, &self.diff) {
-            (Some(harm @ Self::LOST_ACCESS), _) => {
-                (Impact::Destructive(Danger::LocksClientsOut), format!("; {harm}"))
-            }
-            (Some(harm), _) => (Impact::Destructive(Danger::MayLoseData), format!("; {harm}")),
+            (Some(harm), _) => (harm.impact(), format!("; {harm}")),
             (None, None) => (Impact::Modifying, ", after the first boot".to_owned()),
             (None, Some(_)) if prunes => (Impact::Modifying, String::new()),
             (None, Some(_)) => (Impact::Modifying, "; nothing will be deleted".to_owned()),

@@ -7,6 +7,7 @@ use super::backup;
 use super::tasks::verify_deleted;
 use crate::definitions::changes::Change;
 use crate::definitions::content::summarize;
+use crate::definitions::harm::OnPermissionChange;
 use crate::engine::{Danger, Impact, Loss, Step, Verb};
 use crate::kube::target::Target;
 use crate::rabbitmq::connections::Connections;
@@ -23,6 +24,7 @@ pub(crate) struct Surplus {
     /// The cluster's queues, with message counts.
     pub(crate) cluster: ClusterQueues,
     pub(crate) connections: Connections,
+    pub(crate) on_permission_change: OnPermissionChange,
     /// Policies that protect messages, as (description, reason) pairs.
     pub(crate) needed_policies: Vec<(String, String)>,
     /// The virtual hosts with deletion protection.
@@ -169,7 +171,11 @@ impl Surplus {
     /// known to be unused.
     fn loss(&self, entry: &Identity, deleted_queues: &QueueLosses<'_>) -> Option<Text> {
         if let Some(clients) = entry.clients() {
-            return self.connections.describe_use(&clients).map(Text::from);
+            let usage = self.connections.describe_use(&clients)?;
+            return Some(match (entry.kind, self.on_permission_change.outcome()) {
+                ("permissions", Some(outcome)) => format!("{usage}; {outcome}").into(),
+                _ => usage.into(),
+            });
         }
 
         match (entry.kind, entry.names.as_slice()) {

@@ -6,10 +6,11 @@ use std::path::PathBuf;
 use super::selection::{Selection, consumers};
 use super::transfer::{ClusterEndpoint, StartShovels, TransferCheck, TransferStage};
 use crate::chart;
+use crate::definitions::harm::{CutOff, Harm};
 use crate::definitions::queue_types::QueueTypes;
 use crate::definitions::{DefinitionsFile, ImportPurpose};
 use crate::diagnosis::finding::Fix;
-use crate::engine::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step, Verb};
+use crate::engine::{Action, AdditionalLease, Impact, LeaseRequest, Plan, PlanNotes, Step, Verb};
 use crate::kube::target::{Origin, Target};
 use crate::live::journal::Migration;
 use crate::operations::definitions::backup::SaveDefinitions;
@@ -62,6 +63,8 @@ pub struct MigrationInput<'a> {
     pub purpose: ImportPurpose,
     /// Definitions missing from the new release.
     pub missing: &'a [String],
+    /// How the import would affect clients that have already moved to the new release.
+    pub(crate) cut_offs: &'a [CutOff],
     /// Where to save the old release's definitions.
     pub backup: PathBuf,
 }
@@ -187,7 +190,11 @@ fn import_definitions(input: &MigrationInput<'_>) -> Option<Step> {
     };
 
     let detail = format!("{subject} from {}; saved to {}", input.old.name, input.backup.display());
-    let step = Step::changes(Verb::IMPORT, "definitions", detail)
+    let (impact, detail) = match Harm::of(false, input.cut_offs) {
+        Some(harm) => (harm.impact(), format!("{detail}; {harm}")),
+        None => (Impact::Modifying, detail),
+    };
+    let step = Step::new(impact, Verb::IMPORT, "definitions", detail)
         .action(SaveDefinitions::new(&input.old.target, &input.old.pod, input.backup.clone()))
         .action(import::action(&input.new.target, &input.new.pod, &definitions))
         .action(verify_definitions(definitions, input.new.pod.clone()));
@@ -302,7 +309,8 @@ fn plan(input: MigrationInput<'_>, steps: Vec<Step>) -> Plan {
 fn warnings(input: &MigrationInput<'_>) -> Vec<Text> {
     let old = &input.old.name;
     let inventory = input.old_inventory;
-    let mut warnings = Vec::new();
+    let mut warnings: Vec<String> =
+        input.cut_offs.iter().map(|cut_off| cut_off.warning.clone()).collect();
 
     let streams = inventory.streams();
     if !streams.is_empty() {

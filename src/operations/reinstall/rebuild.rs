@@ -129,7 +129,10 @@ fn restore(release: &Release, import: &Import) -> [Step; 2] {
 
     let import_backup = Step {
         object: "the backup".to_owned(),
-        detail: import.summary.clone(),
+        detail: match import.harm {
+            Some(harm) => format!("{}; {harm}", import.summary),
+            None => import.summary.clone(),
+        },
         done: Some(format!("Imported {}", import.summary)),
         notes: Vec::new(),
         ..import.step(&release.target, pod, false)

@@ -4,6 +4,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::fixtures::assertions::{assert_refusal, assert_refusal_without_calls};
+use crate::fixtures::brokers::extend_broker_status;
 use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::migrations::ready_to_migrate;
 use crate::harness::objects::{self, PODS, base64};
@@ -102,6 +103,27 @@ fn upgrade_writes_only_users_that_differ() {
     ! user `orders` may lose access in `shop`, and clients may be connected
     ! user `orders` may lose access in `/`, and clients may be connected
     ");
+}
+
+#[test]
+fn only_removing_a_permission_disconnects_a_user() {
+    let world = with_users(World::installed());
+    extend_broker_status(&world, &json!({"version": "4.3.9"}));
+    let plan_from = |permissions: Value| {
+        let user = json!({"name": "orders", "login": true, "tags": [OWNER, "administrator"], "permissions": permissions});
+        let connections = ["/", "shop"].map(|vhost| json!({"user": "orders", "vhost": vhost}));
+        let report = json!({"vhosts": ["shop"], "existing": [user], "connections": connections});
+        world.respond_once(QUESTION, &answer(&report));
+        world.run(&["plan", "prodmq"]).assert_exit(0).stdout
+    };
+    let row = |vhost| json!({"vhost": vhost, "configure": "", "write": "", "read": ""});
+
+    let plan = plan_from(json!([row("shop")]));
+    assert!(plan.contains("Configure 1 user") && !plan.contains("DESTRUCTIVE"), "{plan}");
+
+    let plan = plan_from(json!([row("shop"), row("/")]));
+    let line = "in `/`, and clients are connected; RabbitMQ will disconnect them";
+    assert!(plan.contains(line) && plan.contains("DESTRUCTIVE"), "{plan}");
 }
 
 #[test]

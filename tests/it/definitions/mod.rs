@@ -3,6 +3,7 @@
 mod backup;
 mod changed;
 mod diff;
+mod disconnects;
 mod invalid;
 mod sync;
 

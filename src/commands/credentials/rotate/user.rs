@@ -9,6 +9,7 @@ use std::sync::Arc;
 use anyhow::Result;
 
 use crate::context::Context;
+use crate::definitions::harm::OnPermissionChange;
 use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -64,7 +65,11 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
     let mut steps = Vec::from_iter(retire(release, &state, &retired));
     steps.extend(user_passwords::store(release, &state, &generated));
     let (users, administrator) = (slice::from_ref(user), &release.profile.credentials.username);
-    steps.extend(user_steps::write_changed(users, &passwords, administrator, Some(&report))?);
+
+    // The permissions already match, so the broker's version doesn't matter.
+    let broker = OnPermissionChange::Unknown;
+    let write = user_steps::write_changed(users, &passwords, administrator, Some(&report), broker)?;
+    steps.extend(write);
     steps.extend(write_binding);
 
     let mut plan = Plan {

@@ -6,7 +6,8 @@ use super::read_back::Omissions;
 use super::record_profile::record_boot;
 use crate::chart::ResourceNames;
 use crate::context::Context;
-use crate::definitions::{CheckedDefinitions, DefinitionsFile, Import};
+use crate::definitions::harm::{OnPermissionChange, PermissionChanges};
+use crate::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
 use crate::engine::execution::Execution;
 use crate::engine::run::run_action;
 use crate::engine::{Step, Task, Verb};
@@ -14,7 +15,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::refusals::require_ready_pod;
-use crate::operations::definitions::compare::{compare, fetch_pruning};
+use crate::operations::definitions::compare::{Broker, compare, fetch_cut_offs, fetch_pruning};
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::definitions::tasks::{compare_definitions, verify_definitions};
 use crate::operations::definitions::{backup, import, profile_file};
@@ -73,9 +74,10 @@ impl PendingDefinitions {
             }
         };
 
-        let diff = compare(context, target, pod, &checked.content, &exported)?;
+        let broker = after_rollout(request, pod, exported.version());
+        let diff = compare(context, broker, &checked.content, &exported)?;
         let surplus = if prunes { checked.content.surplus(&exported, profile) } else { Vec::new() };
-        let pruning = fetch_pruning(context, target, pod, surplus, &checked.content, &exported)?;
+        let pruning = fetch_pruning(context, broker, surplus, &checked.content, &exported)?;
         let (warnings, conflicts) = (diff.warnings(), diff.conflicts());
         Ok(Self {
             import: checked.import_only(diff)?,
@@ -100,18 +102,50 @@ impl PendingDefinitions {
 
         let (import, warnings) = match exported {
             Some((pod, Ok(exported))) => {
-                let diff = compare(context, target, pod, &checked.content, &exported)?;
+                // The whole file goes in, including the permissions that the diff would keep.
+                let changes = PermissionChanges::of(&checked.content, Some(&exported));
+                let broker = after_rollout(request, pod, exported.version());
+
+                let mut diff = DefinitionsDiff::for_restore(&checked.content, &exported);
+                diff.cut_offs = fetch_cut_offs(context, broker, &changes)?;
                 (Import { harm: diff.harm(), ..checked.import()? }, diff.risk_warnings())
+            }
+            Some((pod, Err(_))) => {
+                let changes = PermissionChanges::of(&checked.content, None);
+                let broker = after_rollout(request, pod, None);
+                let cut_offs = fetch_cut_offs(context, broker, &changes)?;
+                (checked.import_into_unknown(cut_offs)?, Vec::new())
             }
             // The volumes are new, or belong to a first install that was interrupted before it
             // booted.
             None if !state.has_existing_data() || state.release.is_present() => {
                 (checked.import()?, Vec::new())
             }
-            _ => (checked.import_into_unknown()?, Vec::new()),
+            None => (checked.import_into_unknown(Vec::new())?, Vec::new()),
         };
         Ok(Self { import: Some(import), warnings, ..Self::default() })
     }
+}
+
+fn after_rollout<'a>(
+    request: &ChangeRequest<'a>,
+    pod: &'a str,
+    running: Option<&str>,
+) -> Broker<'a> {
+    let on_permission_change = on_permission_change(request, running);
+    Broker { target: &request.release.target, pod, on_permission_change }
+}
+
+/// Definitions and users change after the rollout, so a new image takes precedence over the version
+/// that the brokers are `running` now.
+pub(super) fn on_permission_change(
+    request: &ChangeRequest<'_>,
+    running: Option<&str>,
+) -> OnPermissionChange {
+    let tag = &request.release.profile.image.tag;
+    let keeps_image =
+        request.opt_ins.without_chart || request.state.pods.iter().all(|pod| pod.has_tag(tag));
+    OnPermissionChange::of(running.filter(|_| keeps_image).or(Some(tag)))
 }
 
 /// The import runs once all brokers are ready, so that quorum queues get a member on each. The boot
@@ -168,7 +202,8 @@ impl Task for LateImport {
 
         let exported = backup::fetch(run.context, target, &pod)?;
         let checked = self.file.clone().examine(&self.profile)?;
-        let diff = compare(run.context, target, &pod, &checked.content, &exported)?;
+        let broker = Broker::exporter(target, &pod, &exported);
+        let diff = compare(run.context, broker, &checked.content, &exported)?;
         drop(exported);
         run.report.output::<Omissions>().conflicts = diff.conflicts();
 

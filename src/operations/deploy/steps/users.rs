@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
+use super::definitions::on_permission_change;
 use crate::chart::ResourceNames;
+use crate::definitions::harm::OnPermissionChange;
 use crate::diagnosis::forecast::drift::DriftKind;
 use crate::engine::execution::{CONTINUE, Execution};
 use crate::engine::{Danger, Impact, Step, Task, Verb};
@@ -37,7 +39,10 @@ pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
 
     let mut steps = user_passwords::store(release, state, generated);
     let Profile { users, credentials, .. } = &release.profile;
-    steps.extend(write_changed(users, passwords, &credentials.username, report.as_ref().ok())?);
+    let running = change.statuses().find_map(|status| status.version.as_deref());
+    let broker = on_permission_change(change.request, running);
+    let report = report.as_ref().ok();
+    steps.extend(write_changed(users, passwords, &credentials.username, report, broker)?);
     Ok(steps)
 }
 
@@ -50,6 +55,7 @@ pub(crate) fn write_changed(
     passwords: &Arc<Passwords>,
     administrator: &str,
     report: Option<&UserReport>,
+    broker: OnPermissionChange,
 ) -> Result<Option<Step>, Failure> {
     let target = &passwords.target;
     if let Some(problem) = report.and_then(|report| report.problem.as_ref()) {
@@ -72,7 +78,9 @@ pub(crate) fn write_changed(
     }
 
     let restrictions: Vec<String> = match report {
-        Some(report) => changed.iter().flat_map(|user| restrictions_in_use(user, report)).collect(),
+        Some(report) => {
+            changed.iter().flat_map(|user| restrictions_in_use(user, report, broker)).collect()
+        }
         None => Vec::new(),
     };
     let (impact, detail) = if restrictions.is_empty() {
@@ -192,7 +200,11 @@ fn new_vhosts(
 }
 
 /// One line per virtual host in which the user's connected clients may lose access.
-fn restrictions_in_use(user: &ApplicationUser, report: &UserReport) -> Vec<String> {
+fn restrictions_in_use(
+    user: &ApplicationUser,
+    report: &UserReport,
+    broker: OnPermissionChange,
+) -> Vec<String> {
     let name = &user.name;
     let existing = report.existing.iter().filter(|other| other.name == *name);
 
@@ -207,7 +219,14 @@ fn restrictions_in_use(user: &ApplicationUser, report: &UserReport) -> Vec<Strin
 
         let clients = ClientFilter { user: Some(name.clone()), vhost: Some(old.vhost.clone()) };
         if is_restricted && let Some(usage) = report.connections.describe_use(&clients) {
-            lines.push(format!("! user `{name}` may lose access in `{}`, and {usage}", old.vhost));
+            let mut line =
+                format!("! user `{name}` may lose access in `{}`, and {usage}", old.vhost);
+
+            // Unlike an import, mqctl's own call only closes connections by deleting a permission.
+            if let (None, Some(outcome)) = (new, broker.outcome()) {
+                line.push_str(&format!("; {outcome}"));
+            }
+            lines.push(line);
         }
     }
     lines
