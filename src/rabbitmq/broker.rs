@@ -1,38 +1,32 @@
 //! All broker queries and changes go through here. Each one calls a function in `erlang/`, with
 //! JSON in and out.
 //!
-//! mqctl sends the module source with every call, and the broker interprets it. That way the same
+//! mqctl sends the Erlang source with every call, and the broker interprets it. That way the same
 //! code runs on every Erlang version and leaves nothing behind in the broker. `call.sh` is the part
 //! that runs in the container, and `mqctl_limits.erl` caps each call's memory and run time.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use include_dir::{Dir, File, include_dir};
-use regex::Regex;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use strum::{EnumIter, IntoStaticStr};
 use zeroize::Zeroizing;
 
 use super::known_failure::KnownFailure;
-use super::unavailable;
+use super::{source, unavailable};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::system::pattern::pattern;
 use crate::system::process::{
     CommandOutput, CommandSpec, Retry, Stdin, StdinPart, StdinSource, compress, pod_shell,
 };
 use crate::system::secret::SecretStore;
-
-static MODULES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/src/rabbitmq/erlang");
 
 /// Defines the shell functions `while_mqctl_waits`, `call_broker`, `send` and `print_answer`.
 const SCRIPT: &str = include_str!("call.sh");
@@ -391,37 +385,16 @@ pub(crate) struct Interpreter {
 impl Interpreter {
     pub(crate) fn expression(&self) -> String {
         // Turn the module's last function into an anonymous one.
-        let module = MODULES.get_file("mqctl_interpreter.erl").and_then(File::contents_utf8);
-        let (_, load) = module.unwrap_or_default().split_once("\nload(").unwrap_or_default();
-        let function = code_lines(load).collect::<Vec<_>>().join(" ");
+        let module = source::text_of("mqctl_interpreter");
+        let (_, load) = module.split_once("\nload(").unwrap_or_default();
+        let function = source::code_lines(load).collect::<Vec<_>>().join(" ");
 
-        let source = compress(self.source().as_bytes());
+        let source = compress(source::with_dependencies(&self.functions).as_bytes());
         within_single_quotes(&format!(
             "Call = (fun({} end)(zlib:gunzip(<<{}>>))",
             function.trim_end_matches('.'),
             *source
         ))
-    }
-
-    /// The modules that define the functions, plus their transitive dependencies.
-    fn source(&self) -> String {
-        let mut pending: Vec<&str> =
-            self.functions.iter().copied().flat_map(called_modules).collect();
-        let mut sent = BTreeSet::new();
-        let mut source = String::new();
-
-        while let Some(module) = pending.pop() {
-            if !sent.insert(module) {
-                continue;
-            }
-
-            let text = MODULES.get_file(format!("{module}.erl")).and_then(File::contents_utf8);
-            for line in code_lines(text.unwrap_or_default()) {
-                pending.extend(called_modules(line));
-                source.extend([line, "\n"]);
-            }
-        }
-        source
     }
 }
 
@@ -435,15 +408,6 @@ impl fmt::Display for Interpreter {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("Erlang modules")
     }
-}
-
-fn called_modules(code: &str) -> impl Iterator<Item = &str> {
-    static CALL: LazyLock<Regex> = LazyLock::new(|| pattern("mqctl_[a-z0-9_]+:"));
-    CALL.find_iter(code).map(|call| call.as_str().trim_end_matches(':'))
-}
-
-fn code_lines(erlang: &str) -> impl Iterator<Item = &str> {
-    erlang.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('%'))
 }
 
 fn within_single_quotes(text: &str) -> String {
@@ -509,29 +473,9 @@ pub(crate) fn failure(operation: &str, reply: &CommandOutput) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use strum::IntoEnumIterator as _;
-
     use super::*;
     use crate::kube::kubectl::tests::reply;
     use crate::system::secret::SecretKind;
-
-    #[test]
-    fn sends_the_modules_that_a_function_needs_and_no_others() {
-        let source = Interpreter { functions: vec![Function::LogInOverTls.name()] }.source();
-        let modules: Vec<&str> =
-            source.lines().filter_map(|line| line.strip_prefix("-module(mqctl_")).collect();
-        assert!(modules.contains(&"tls).") && modules.contains(&"credentials)."), "{modules:?}");
-        assert!(!modules.contains(&"queues)."), "{modules:?}");
-    }
-
-    #[test]
-    fn each_function_exists() {
-        for function in Function::iter() {
-            let (_, name) = function.name().split_once(':').unwrap();
-            let source = Interpreter { functions: vec![function.name()] }.source();
-            assert!(source.contains(&format!("-spec {name}(map()) ->")), "{function:?}");
-        }
-    }
 
     #[test]
     fn hidden_fields_complete_the_input() {

@@ -42,6 +42,7 @@ pub mod serving;
 pub mod settings;
 pub mod setup;
 pub mod shovels;
+mod source;
 pub(crate) mod streams;
 pub(crate) mod tls_login;
 pub mod traffic;
