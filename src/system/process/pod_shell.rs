@@ -1,4 +1,4 @@
-//! Shell code that makes scripts behave the same in every image, with GNU's tools or with BusyBox.
+//! Shell code that makes scripts behave the same with GNU's tools, the Rust ones or BusyBox.
 
 /// Takes the arguments of `timeout -k`, and ends the shell that runs it.
 pub(crate) const TIME_LIMIT: &str = include_str!("time_limit.sh");

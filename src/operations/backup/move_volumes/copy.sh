@@ -10,8 +10,8 @@ checksums() {
   list=$(find . -name lost+found -prune -o -type f -exec sha256sum {} +) && printf '%s\n' "$list" | sort
 }
 
-# An earlier attempt may have left read-only files behind.
-entries -exec cp -af -t "$2" {} +
+# An earlier attempt may have left read-only files behind. The Rust `cp` also won't replace a hard link unless it's told to.
+entries -exec cp -af --remove-destination -t "$2" {} +
 sync -f "$2"
 
 original=$(checksums)
