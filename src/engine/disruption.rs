@@ -23,7 +23,7 @@ const MAX_BOOT_SECONDS: u32 = 120;
 #[derive(Default)]
 pub(super) struct Usage {
     connections: Option<usize>,
-    queues: Option<Vec<CountedQueue>>,
+    counts: Option<MessageCounts>,
 }
 
 impl Usage {
@@ -44,7 +44,7 @@ impl Usage {
 
         Self {
             connections: clients.read(listed).ok().and_then(|listing| listing.count()),
-            queues: counts.read(counted).ok().map(|counts| counts.queues),
+            counts: counts.read(counted).ok(),
         }
     }
 }
@@ -70,6 +70,7 @@ pub(super) fn rows(plan: &Plan, usage: &Usage) -> Vec<(&'static str, String)> {
     if !restarts_per_broker.is_empty() {
         rows.push(("Restarts", restarts(&restarts_per_broker, plan.boot_seconds)));
         rows.extend(unavailable_queues(plan, usage).map(|text| ("Queues", text)));
+        rows.extend(expiring_queues(plan, usage).map(|text| ("Expires", text)));
     }
 
     // A broker that isn't ready, as during a recovery, serves no clients.
@@ -118,7 +119,7 @@ fn unavailable_queues(plan: &Plan, usage: &Usage) -> Option<String> {
     if running.min(plan.names.pods.len()) < 3 {
         return Some("All queues are unavailable during the restart".to_owned());
     }
-    let Some(queues) = &usage.queues else {
+    let Some(MessageCounts { queues, .. }) = &usage.counts else {
         return Some("Classic queues are unavailable while their broker restarts".to_owned());
     };
 
@@ -130,6 +131,17 @@ fn unavailable_queues(plan: &Plan, usage: &Usage) -> Option<String> {
         let affected = count(names.len(), "queue");
         format!("{affected} will be unavailable for part of the restart: {}", named(&names))
     })
+}
+
+/// A quorum queue with a majority keeps its consumers during a restart.
+fn expiring_queues(plan: &Plan, usage: &Usage) -> Option<String> {
+    let MessageCounts { queues, version, .. } = usage.counts.as_ref()?;
+    let boot = plan.boot_seconds.unwrap_or(MAX_BOOT_SECONDS).min(MAX_BOOT_SECONDS);
+    let downtime = Duration::from_secs((2 * (boot + STOP_SECONDS)).into());
+
+    let interrupted = queues.iter().filter(|queue| queue.members.len() < 3);
+    let at_risk = MessageCounts::expiring(interrupted, version, downtime)?;
+    Some(format!("A queue is deleted if its `expires` runs out during the restart: {at_risk}"))
 }
 
 fn clients(usage: &Usage, stops_all: bool) -> String {
@@ -148,11 +160,12 @@ fn messages(plan: &Plan, usage: &Usage, stops_all: bool) -> Option<String> {
         return None;
     }
 
-    let Some(queues) = &usage.queues else {
+    let Some(MessageCounts { queues, .. }) = &usage.counts else {
         return Some("Transient messages are lost when their broker stops".to_owned());
     };
     let has_other_risks = plan.impact().is_destructive()
         || !losses.is_empty()
+        || expiring_queues(plan, usage).is_some()
         || !plan.notes.forecast.is_empty()
         || !plan.all_warnings().is_empty();
     match MessageCounts::transient(queues) {

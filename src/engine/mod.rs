@@ -52,6 +52,7 @@ mod dead_letters;
 pub(crate) mod deploy;
 mod disruption;
 pub(crate) mod execution;
+mod expiring_queues;
 mod fallback;
 mod gitops;
 mod guard;

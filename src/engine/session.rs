@@ -17,8 +17,8 @@ use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, TaskOutput};
 use super::roll_call::RollCall;
 use super::{
-    Impact, Plan, PlanRun, StepId, chart_review, dead_letters, fallback, gitops, guard, health,
-    kept_secrets, outdated, ownership, run,
+    Impact, Plan, PlanRun, StepId, chart_review, dead_letters, expiring_queues, fallback, gitops,
+    guard, health, kept_secrets, outdated, ownership, run,
 };
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -203,6 +203,9 @@ impl Context {
         admitted?;
         guard::check_all(self, &mut plan)?;
         plan.warnings.extend(dead_letter_warning?);
+        if let Some(answer) = expiring_queues::fetch(self, &plan)? {
+            expiring_queues::add_to(&mut plan, answer);
+        }
         chart_review::add_to(self, &mut plan)?;
         Ok(plan)
     }

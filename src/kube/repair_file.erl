@@ -2,17 +2,63 @@
 %% escript in a helper pod.
 %%
 %% It only touches files where it detects the damage itself, so it's safe to run again. The
-%% originals are kept in `mqctl-copy-of-damaged-files`, next to the data directory.
+%% originals are kept in `mqctl-copy-of-damaged-files`, next to the data directory. If the files may
+%% be in a format that it doesn't know, it changes nothing.
 -module(repair_file).
 
--export([main/1]).
+-export([main/1, is_known/2]).
 
 
 -spec main([string()]) -> ok.
 main([Kind, Dir]) ->
     filelib:is_dir(Dir) orelse error({no_data_dir, Dir}),
-    repair(Kind, Dir),
-    ok.
+    case is_known(Kind, Dir) of
+        true ->
+            repair(Kind, Dir),
+            ok;
+        false ->
+            io:format("mqctl doesn't know the format of these files, so it left them as they are. "
+                      "Try a newer mqctl, or see `mqctl explain DAMAGED-DATA` for other ways.~n"),
+            halt(1)
+    end.
+
+
+%% The other repairs ask Erlang whether a file is readable, or only apply to RabbitMQ 3.
+-spec is_known(string(), file:filename()) -> boolean().
+is_known(Kind, Dir) when Kind =:= "queue-log"; Kind =:= "metadata-log" ->
+    have_known_headers(files("{quorum,coordination}/*/*.wal", Dir), <<"RAWA">>, [<<1>>]);
+is_known("segment", Dir) ->
+    Segments = files("{quorum,coordination}/*/*/*.segment", Dir),
+    have_known_headers(Segments, <<"RASG">>, [<<1:16>>, <<2:16>>]);
+is_known("hints", Dir) ->
+    lists:all(fun(File) -> is_table(File) orelse has_known_members(filename:dirname(File)) end,
+              files("{quorum,coordination}/*/names.dets", Dir));
+is_known("metadata-config", Dir) ->
+    files("coordination/*/*/config", Dir) =/= [];
+is_known(_Kind, _Dir) ->
+    true.
+
+
+%% Another version number means a newer format. Strange bytes are only damage next to a file in a
+%% known format, whereas zeros and a short header are damage in any format.
+have_known_headers(Files, Magic, Versions) ->
+    Size = byte_size(Magic) + byte_size(hd(Versions)),
+    Known = [ <<Magic/binary, Version/binary>> || Version <- Versions ],
+    Headers = [ Header
+                || File <- Files,
+                   Header <- [first_bytes(File, Size)],
+                   byte_size(Header) =:= Size,
+                   Header =/= <<0:Size/unit:8>> ],
+
+    {Intact, Others} = lists:partition(fun(Header) -> lists:member(Header, Known) end, Headers),
+    IsNewer = fun(Header) -> binary:part(Header, 0, byte_size(Magic)) =:= Magic end,
+    Others =:= [] orelse (Intact =/= [] andalso not lists:any(IsNewer, Others)).
+
+
+%% Ra deletes the directories of the members that its table doesn't list.
+has_known_members(Base) ->
+    Dirs = lists:filter(fun filelib:is_dir/1, files("*", Base)),
+    Dirs =:= [] orelse members(Base) =/= [].
 
 
 repair("queue-log", Dir) ->
@@ -22,7 +68,7 @@ repair("metadata-log", Dir) ->
 repair("segment", Dir) ->
     [ set_aside(File, Dir)
       || File <- files("{quorum,coordination}/*/*/*.segment", Dir),
-         first_bytes(File) =/= <<"RASG">> ];
+         first_bytes(File, 4) =/= <<"RASG">> ];
 repair("queue-index", Dir) ->
     %% A queue's journal refers to its segments, so all of its files have to move together.
     Damaged = [ File
@@ -178,9 +224,9 @@ files(Pattern, Dir) ->
     [ filename:join(Dir, File) || File <- filelib:wildcard(Pattern, Dir) ].
 
 
-first_bytes(File) ->
+first_bytes(File, Count) ->
     {ok, Device} = file:open(File, [read, binary]),
-    Read = file:read(Device, 4),
+    Read = file:read(Device, Count),
     ok = file:close(Device),
     case Read of
         {ok, Bytes} -> Bytes;
@@ -188,21 +234,27 @@ first_bytes(File) ->
     end.
 
 
-%% The table maps each Raft member to its directory, and each directory's config records the
-%% member's name. If two share a name, the newer one wins. Source: rabbitmq/ra, `ra_directory`.
+%% The table maps each Raft member to its directory. If two share a name, the newer one wins.
+%% Source: rabbitmq/ra, `ra_directory`.
 rebuild_names(File, Dir) ->
-    Configs = lists:sort([ {filelib:last_modified(Config), Config}
-                           || Config <- files("*/config", filename:dirname(File)) ]),
     New = filename:join(filename:dirname(Dir), "mqctl-repaired-names"),
     file:delete(New),
 
     {ok, Table} = dets:open_file(names, [{file, New}]),
-    [ ok = dets:insert(Table, {Name, Id})
-      || {_, Config} <- Configs, {ok, [#{id := {Name, _}, uid := Id}]} <- [file:consult(Config)] ],
+    [ ok = dets:insert(Table, Member) || Member <- members(filename:dirname(File)) ],
     ok = dets:close(Table),
 
     {ok, _} = file:copy(File, copy_of(File, Dir)),
     ok = file:rename(New, File).
+
+
+%% The name and the ID that each member's config records, oldest first.
+members(Base) ->
+    Configs =
+        lists:sort([ {filelib:last_modified(Config), Config}
+                     || Config <- files("*/config", Base) ]),
+    [ {Name, Id}
+      || {_, Config} <- Configs, {ok, [#{id := {Name, _}, uid := Id}]} <- [file:consult(Config)] ].
 
 
 is_table(File) ->

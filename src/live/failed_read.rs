@@ -94,6 +94,12 @@ impl FailedRead {
         !matches!(&self.read, Read::Fact { name, .. } if unavailable::is_informational(name))
     }
 
+    /// Whether this is a check that mqctl can't make on this version of RabbitMQ, rather than a read
+    /// that went wrong.
+    pub(crate) fn is_unknown_layout(&self) -> bool {
+        matches!(self.read, Read::Fact { .. }) && unavailable::is_unknown_layout(&self.reason)
+    }
+
     /// The permission that would have allowed the read, such as `create pods/exec`.
     pub(crate) fn missing_permission(&self) -> Option<String> {
         kubectl::missing_permission(&self.reason)
@@ -163,11 +169,8 @@ pub fn page(failed: &[FailedRead]) -> Page {
         page.labeled(Style::Warning, "not visible:", format!("you aren't allowed to {list}"));
     }
     for (first, reads) in groups {
-        page.labeled(
-            Style::Warning,
-            "read failed:",
-            format!("{}: {}", reads.join(", "), first.reason),
-        );
+        let label = if first.is_unknown_layout() { "not checked:" } else { "read failed:" };
+        page.labeled(Style::Warning, label, format!("{}: {}", reads.join(", "), first.reason));
         for hint in &first.hints {
             page.fact(text!["  ", Style::Label.text("hint:"), " "], hint);
         }

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::broker::{Call, Function};
 use super::plugins::LinkKind;
+use super::unavailable::Unavailable;
 
 /// The message store of a virtual host can take minutes to stop or start.
 const STORE_LIMIT: Duration = Duration::from_secs(600);
@@ -117,6 +118,8 @@ pub(crate) struct BrokerCopy {
     /// The members of quorum queues that were deleted before the last copy. If such a queue was
     /// declared again, its old members would outvote the new ones.
     pub(crate) stale_dirs: Vec<String>,
+    #[serde(skip_serializing)]
+    pub(crate) unavailable: Unavailable,
 }
 
 /// A shovel or a federation upstream.

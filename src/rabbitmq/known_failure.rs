@@ -9,6 +9,8 @@ use strum::VariantArray;
 pub(crate) enum KnownFailure {
     /// The broker responded, but its RabbitMQ version lacks an internal function.
     MissingFunction,
+    /// The broker responded, but mqctl doesn't recognize one of its records, tables or files.
+    UnknownLayout,
     /// The Erlang VM is up, but RabbitMQ is booting or stopped.
     NotRunning,
     /// The call exceeded its memory limit.
@@ -25,6 +27,7 @@ impl KnownFailure {
     fn wording(self) -> &'static str {
         match self {
             Self::MissingFunction => "lacks the internal function",
+            Self::UnknownLayout => "has an unknown layout",
             Self::NotRunning => "the broker is not running",
             Self::MemoryLimit => "Mi of memory",
             Self::UnexportableParameter => "fails on parameters",
@@ -40,7 +43,9 @@ mod tests {
     fn recognizes_the_wording_that_the_broker_uses() {
         for failure in KnownFailure::VARIANTS {
             let source = match failure {
-                KnownFailure::MissingFunction => include_str!("erlang/mqctl_errors.erl"),
+                KnownFailure::MissingFunction | KnownFailure::UnknownLayout => {
+                    include_str!("erlang/mqctl_errors.erl")
+                }
                 KnownFailure::MemoryLimit => include_str!("erlang/mqctl_limits.erl"),
                 KnownFailure::NotRunning | KnownFailure::UnexportableParameter => {
                     include_str!("erlang/mqctl_definitions.erl")

@@ -8,6 +8,9 @@ use serde_json::json;
 
 use super::broker::{Call, Function};
 use super::queues::{QueueName, QueueType};
+use super::unavailable::Unavailable;
+use super::versions;
+use crate::system::units::format_duration;
 use crate::text::plurals::{count, named};
 
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -23,12 +26,18 @@ pub(crate) fn count_transient_messages() -> Call<MessageCounts> {
     Function::CountMessages.with(json!({"onlyTransient": true})).within(TIMEOUT)
 }
 
+/// Like [`count_messages`], but only for the queues that have `expires`.
+pub(crate) fn count_expiring_queues() -> Call<MessageCounts> {
+    Function::CountMessages.with(json!({"onlyExpiring": true}))
+}
+
 /// Times are in milliseconds on the brokers' clocks, and totals are since the brokers started.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct MessageCounts {
     pub(crate) queues: Vec<CountedQueue>,
     pub(crate) routes: BTreeMap<String, Route>,
+    pub(crate) version: String,
     pub(crate) time: u64,
     pub(crate) uptime: u64,
     pub(crate) delivered: u64,
@@ -36,6 +45,7 @@ pub(crate) struct MessageCounts {
     pub(crate) discarded: u64,
     /// The directories of each broker's quorum queue members.
     pub(crate) member_dirs: Vec<(String, Vec<String>)>,
+    pub(crate) unavailable: Unavailable,
 }
 
 /// Where a dead-letter exchange and a routing key lead.
@@ -85,10 +95,11 @@ pub(crate) struct CountedQueue {
     pub(crate) is_temporary: bool,
     /// RabbitMQ deletes the queue when it has been unused for this long.
     pub(crate) expires: Option<u64>,
-    /// Only for a quorum queue with `expires` and without consumers.
+    /// When that countdown started, for a queue that records it and has no consumers.
     pub(crate) last_use: Option<u64>,
     pub(crate) message_ttl: Option<u64>,
-    /// When the message at the head expires, by its own TTL or the queue's.
+    /// When the message at the head expires, by its own TTL or the queue's. If the broker couldn't
+    /// tell, a classic delay queue has the time of the count.
     pub(crate) first_expiry: Option<u64>,
     /// The queue is at its length limit.
     #[serde(default, skip_serializing)]
@@ -119,6 +130,17 @@ impl CountedQueue {
         self.messages.max(self.most_messages)
     }
 
+    /// Whether the queue has an `expires` countdown that keeps running while its broker is down.
+    pub(crate) fn expires_while_down(&self, version: &str) -> bool {
+        let keeps_counting = match self.kind {
+            QueueType::Classic => {
+                self.last_use.is_some() || versions::counts_downtime_toward_expires(version)
+            }
+            _ => true,
+        };
+        self.expires.is_some() && keeps_counting
+    }
+
     /// Whether a message that was queued during or right after the count could have expired by
     /// `time`.
     pub(crate) fn is_due_at(&self, time: u64) -> bool {
@@ -135,6 +157,36 @@ impl MessageCounts {
             transient.clone().map(|queue| queue.messages - queue.persistent()).sum();
         let names: Vec<String> = transient.map(|queue| queue.id.to_string()).collect();
         (messages > 0).then(|| format!("{} in {}", count(messages, "message"), named(&names)))
+    }
+
+    /// What `expires` could delete if the brokers were down for this long, if anything, such as
+    /// "120 messages in `thumbs`, at the earliest in 5m".
+    pub(crate) fn expiring<'a>(
+        queues: impl IntoIterator<Item = &'a CountedQueue>,
+        version: &str,
+        downtime: Duration,
+    ) -> Option<String> {
+        let mut messages: u64 = 0;
+        let mut soonest = Duration::MAX;
+        let mut names = Vec::new();
+        for queue in queues {
+            let Some(expires) = queue.expires.map(Duration::from_millis) else { continue };
+            if queue.expires_while_down(version) && expires <= downtime && queue.persistent() > 0 {
+                let idle = queue.last_use.map_or(0, |last| queue.counted_at.saturating_sub(last));
+                soonest = soonest.min(expires.saturating_sub(Duration::from_millis(idle)));
+                messages = messages.saturating_add(queue.persistent());
+                names.push(queue.id.to_string());
+            }
+        }
+
+        (messages > 0).then(|| {
+            let soonest = format_duration(Duration::from_secs(soonest.as_secs()));
+            format!(
+                "{} in {}, at the earliest in {soonest}",
+                count(messages, "message"),
+                named(&names)
+            )
+        })
     }
 
     pub(crate) fn by_name(&self) -> BTreeMap<&QueueName, &CountedQueue> {

@@ -1,5 +1,6 @@
 //! The part of a broker's status that shows whether it's serving clients.
 
+use std::ffi::OsStr;
 use std::path::Path;
 
 use serde::Deserialize;
@@ -60,9 +61,8 @@ impl DamagedFile {
     /// What the repair loses, if anything.
     pub(crate) fn loss(&self) -> Option<String> {
         // A stream index is rebuilt from its segment.
-        let is_index =
-            Path::new(&self.path).extension().is_some_and(|extension| extension == "index");
-        if self.is_forbidden || self.has_copies || is_index {
+        let extension = Path::new(&self.path).extension().and_then(OsStr::to_str);
+        if self.is_forbidden || self.has_copies || extension == Some("index") {
             return None;
         }
 
@@ -71,6 +71,11 @@ impl DamagedFile {
             Some(_) => format!(
                 "{owner} will lose the messages from the damaged spot to the end of that \
                  segment, and all older ones too unless it's the newest segment"
+            ),
+            // RabbitMQ cuts such a file off at its first damaged record.
+            None if extension == Some("sqs") => format!(
+                "{owner} will lose all transient messages, and those from the damaged spot to the \
+                 end of that file"
             ),
             None => format!("{owner} will lose all unreadable or transient messages"),
         })

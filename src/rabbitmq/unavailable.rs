@@ -1,7 +1,10 @@
-//! Facts that a broker can't report because its RabbitMQ lacks an internal function.
+//! Facts that a broker can't report because its RabbitMQ lacks an internal function, or keeps them
+//! in a layout that mqctl doesn't know.
 //!
-//! The response has a placeholder for each of them, which no guard may rely on. So parsing rejects
-//! such a response, except for callers that accept a partial one and show what's missing.
+//! The response has a placeholder for each of them. No guard may rely on the placeholder for a
+//! missing function, so parsing rejects such a response, except for callers that accept a partial
+//! one and show what's missing. After an unknown layout, the broker either fails the call or
+//! supplies a placeholder that is safe to go on with.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +13,20 @@ use serde::Deserialize;
 use super::known_failure::KnownFailure;
 
 /// No change depends on these facts, so their absence doesn't block one.
-const INFORMATIONAL: [&str; 13] = [
+const INFORMATIONAL: [&str; 16] = [
     "activity",
+    "clientHabits",
     "counters",
     "database",
     "disk",
     "diskFree",
     "diskLimit",
+    "heldMessages",
     "largest",
     "memory",
     "memoryLimit",
     "orphanedQueues",
+    "queueStatistics",
     "shortConnections",
     "wal",
     "watermark",
@@ -38,6 +44,10 @@ pub(crate) fn is_missing_function(reason: &str) -> bool {
     KnownFailure::of(reason) == Some(KnownFailure::MissingFunction)
 }
 
+pub(crate) fn is_unknown_layout(reason: &str) -> bool {
+    KnownFailure::of(reason) == Some(KnownFailure::UnknownLayout)
+}
+
 /// Fails if a response lacks a fact that a change may depend on.
 pub(super) fn require_essentials(json: &str) -> Result<(), String> {
     #[derive(Deserialize)]
@@ -48,7 +58,9 @@ pub(super) fn require_essentials(json: &str) -> Result<(), String> {
     // Nearly every response is complete, and some are too large to parse twice.
     if json.contains(r#""unavailable":"#)
         && let Ok(Partial { unavailable }) = serde_json::from_str(json)
-        && let Some((_, reason)) = unavailable.into_iter().find(|(fact, _)| !is_informational(fact))
+        && let Some((_, reason)) = unavailable
+            .into_iter()
+            .find(|(fact, reason)| !is_informational(fact) && !is_unknown_layout(reason))
     {
         return Err(reason);
     }

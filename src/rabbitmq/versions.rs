@@ -36,7 +36,7 @@ pub const OLDEST_TESTED: Series = Series(3, 10);
 /// The newest series that mqctl was tested with.
 pub const NEWEST_TESTED: Series = Series(4, 3);
 
-/// The newest series in `STEPS`. mqctl may know it only from its release notes.
+/// The newest series in `STEPS`. mqctl may know it only from its source.
 pub const NEWEST_KNOWN: Series = Series(4, 4);
 
 /// When each series stops getting open source patch releases.
@@ -160,6 +160,14 @@ pub fn can_mistake_vhost_for_deleted(version: &str) -> bool {
         Some(Series(4, 3)) => patch(version) == Some(0),
         series => series.is_some_and(|series| series < Series(4, 2)),
     }
+}
+
+/// Returns whether a classic queue's `expires` keeps running while its broker is down. Before that,
+/// it starts over on every boot. An unknown version counts as a new one.
+///
+/// Source: RabbitMQ, `rabbit_amqqueue_process`, in 4.3.7 and 4.4.0.
+pub(crate) fn counts_downtime_toward_expires(version: &str) -> bool {
+    Version::parse(version).is_none_or(|version| version >= Version(Series(4, 3), 7))
 }
 
 fn patch(version: &str) -> Option<u64> {
@@ -326,6 +334,32 @@ mod tests {
         }
         for version in ["4.2.7", "4.2-management", "4.3.1", "4.4.0", "latest"] {
             assert!(!can_mistake_vhost_for_deleted(version), "{version}");
+        }
+    }
+
+    #[test]
+    fn knows_the_ra_of_each_default_version() {
+        // From `rabbitmq-components.mk` at each tag.
+        let bundled = [
+            ("3.8.34", "1.1"),
+            ("3.9.29", "2.0"),
+            ("3.10.25", "2.4"),
+            ("3.11.28", "2.6"),
+            ("3.12.14", "2.6"),
+            ("3.13.7", "2.13"),
+            ("4.0.9", "2.15"),
+            ("4.1.8", "2.16"),
+            ("4.2.9", "2.17"),
+            ("4.3.8", "3.1"),
+            ("4.4.1", "3.2"),
+        ];
+        let editor = include_str!("erlang/private/mqctl_raft.erl");
+
+        for series in STEPS.into_iter().flat_map(|(old, new)| [old, new]) {
+            let default = default_version(series);
+            let ra = bundled.iter().find(|(version, _)| Some(*version) == default);
+            let (version, ra) = ra.unwrap_or_else(|| panic!("look up the Ra of {default:?}"));
+            assert!(editor.contains(&format!("\"{ra}\"")), "RabbitMQ {version} has Ra {ra}");
         }
     }
 

@@ -6,7 +6,7 @@
 
 
 sources() ->
-    Paths = filelib:wildcard("src/rabbitmq/erlang/mqctl_*.erl"),
+    Paths = filelib:wildcard("src/rabbitmq/erlang/**/mqctl_*.erl"),
     [ Text || Path <- Paths, {ok, Text} <- [file:read_file(Path)] ].
 
 
@@ -42,8 +42,6 @@ a_local_call_stays_in_its_module_test() ->
 
 
 a_message_that_arrives_during_a_count_has_its_expiry_test() ->
-    {ok, Source} = file:read_file("src/rabbitmq/erlang/mqctl_backup.erl"),
-
     %% These replace the functions that ask the broker. The queue is empty at first, and then has
     %% one message.
     Stubs = ["members(_, _) -> [node()].\n",
@@ -57,7 +55,7 @@ a_message_that_arrives_during_a_count_has_its_expiry_test() ->
              "is_at_most_once(_, _) -> true.\n",
              "-module(mqctl_expiry).\n",
              "first_message(_) -> 5000.\n"],
-    Call = mqctl_interpreter:load(iolist_to_binary([Source, Stubs])),
+    Call = with_stubs([mqctl_errors, mqctl_backup], Stubs),
 
     ?assertMatch(#{messages := 1, firstExpiry := 5000},
                  Call('mqctl_backup:count_queue', [queue, #{}])).

@@ -1,8 +1,9 @@
-%% Finds the external functions that our Erlang calls, and the places that could hide a missing one.
+%% Finds the external functions that our Erlang calls, the places that could hide a missing one, and
+%% those that read private state.
 %% OTP's `xref` would overlook every call that goes to another broker.
 -module(mqctl_xref).
 
--export([print_calls/0, blanket_catches/0]).
+-export([print_calls/0, blanket_catches/0, private_reads/0]).
 
 
 %% Prints one `{Module, Function, Arity}.` per line.
@@ -20,9 +21,44 @@ print_calls() ->
 -spec blanket_catches() -> [{file:filename(), pos_integer()}].
 blanket_catches() ->
     [ {File, erl_anno:line(element(2, Term))}
-      || File <- filelib:wildcard("src/rabbitmq/erlang/*.erl"),
+      || File <- filelib:wildcard("src/rabbitmq/erlang/**/*.erl"),
          Term <- subterms(functions(File)),
          lists:any(fun may_call_rabbitmq/1, subterms(silenced(Term))) ].
+
+
+%% The places outside `private/` that touch a table, another process's state, a record or a file of
+%% RabbitMQ's. A resource name is the one record that anything may take apart.
+-spec private_reads() -> [{file:filename(), pos_integer()}].
+private_reads() ->
+    [ {File, erl_anno:line(element(2, Term))}
+      || File <- filelib:wildcard("src/rabbitmq/erlang/*.erl"),
+         Term <- subterms(functions(File)),
+         is_private(Term) ].
+
+
+is_private({remote, _, {atom, _, Module}, {atom, _, Name}}) ->
+    is_private(Module, Name);
+is_private({call, _, _, Arguments}) ->
+    Atoms = [ Atom || {atom, _, Atom} <- Arguments ],
+    lists:member(dictionary, Atoms) orelse
+    (length(Atoms) >= 2 andalso is_private(hd(Atoms), lists:nth(2, Atoms)));
+is_private({function, {atom, _, Module}, {atom, _, Name}, _}) ->
+    is_private(Module, Name);
+is_private({tuple, _, [{atom, _, Tag}, _, _ | _]}) ->
+    lists:member(Tag,
+                 [amqqueue, basic_message, binding, ch, content, exchange, listener, mc,
+                  msg_location, pending_ack, plugin, q, tracked_connection]);
+is_private({string, _, Text}) ->
+    re:run(Text, "msg_store|^[.]vhost|^config$|[.](rdq|sqs|wal|segment|index|dets)$") =/= nomatch;
+is_private(_) ->
+    false.
+
+
+is_private(ets, Name) -> not lists:member(Name, [match_spec_compile, match_spec_run]);
+is_private(dets, _) -> true;
+is_private(mnesia, Name) -> re:run(atom_to_list(Name), "^(dirty_|read|write)") =/= nomatch;
+is_private(sys, Name) -> Name =:= get_state orelse Name =:= replace_state;
+is_private(Module, Name) -> {Module, Name} =:= {gen_server2, with_state}.
 
 
 silenced({'catch', _, Body}) ->

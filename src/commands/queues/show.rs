@@ -68,7 +68,7 @@ struct Participant<'a> {
 pub(crate) struct QueueDocument<'a> {
     target: &'a Target,
     queue: QueueSummary<'a>,
-    bytes: u64,
+    bytes: Option<u64>,
     publishers: Vec<Participant<'a>>,
     consumers: Vec<Participant<'a>>,
     policies: &'a [String],
@@ -184,7 +184,7 @@ impl<'a> QueueReport<'a> {
         QueueDocument {
             target: &self.release.target,
             queue: QueueSummary::new(self.queue, self.sampling),
-            bytes: self.queue.size.bytes,
+            bytes: self.queue.size.map(|size| size.bytes),
             publishers: self.publishers(),
             consumers: self.consumers(),
             policies: &self.queue.policies,
@@ -244,7 +244,7 @@ impl<'a> QueueReport<'a> {
         let (Some(ready), Some(unacked)) = (summary.ready, summary.unacked) else {
             return "unknown (the queue is not responding)".to_owned();
         };
-        let size = format_bytes(self.queue.size.bytes);
+        let size = self.queue.size.map_or("size unknown".to_owned(), |it| format_bytes(it.bytes));
         format!("{} ready, {} unacknowledged, {size}", format_number(ready), format_number(unacked))
     }
 

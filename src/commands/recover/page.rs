@@ -81,6 +81,7 @@ impl<'a> EvidenceReport<'a> {
             Verdict::Healthy => {
                 let brokers = count(self.evidence.nodes.len(), "broker");
                 page.line(text![headline, format!(" · {brokers} running")]);
+                page.append(failed_read::page(self.failed));
             }
             Verdict::Unknown => {
                 let summary = ": no broker is known to have stopped; nothing was changed";

@@ -10,7 +10,7 @@ use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::failed_read::{FailedRead, Read};
 use crate::live::state::ClusterState;
-use crate::rabbitmq::{self, BrokerStatus, Detail, StatusQuery};
+use crate::rabbitmq::{self, BrokerStatus, Detail, StatusQuery, pod_of};
 use crate::system::parallel;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::{SecretKind, SecretStore};
@@ -29,6 +29,14 @@ pub(crate) struct HealthReport {
     pub(crate) failed: Vec<FailedRead>,
     /// The brokers that responded.
     pub(crate) answers: Vec<BrokerStatus>,
+}
+
+impl HealthReport {
+    /// What an unknown layout kept the brokers from checking.
+    pub(crate) fn unchecked(&self) -> impl Iterator<Item = FailedRead> {
+        let gaps = |it: &BrokerStatus| FailedRead::of_facts(&pod_of(&it.node), &it.unavailable);
+        self.answers.iter().flat_map(gaps).filter(FailedRead::is_unknown_layout)
+    }
 }
 
 impl HealthQuery<'_> {

@@ -13,7 +13,7 @@ use crate::text::{Style, Text};
 #[strum(serialize_all = "lowercase")]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
-    /// Everything was read, and nothing is wrong.
+    /// Everything that mqctl can read on this version of RabbitMQ was read, and nothing is wrong.
     Healthy,
     /// There is at least one confirmed problem.
     Unhealthy,
@@ -22,12 +22,13 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// A confirmed problem makes the release unhealthy even if some reads failed.
+    /// A confirmed problem makes the release unhealthy even if some reads failed. Whether clients are
+    /// served never depends on a private layout, so the report only lists such a gap.
     pub fn new(is_faulty: bool, failed: &[FailedRead]) -> Self {
-        match (is_faulty, failed) {
+        match (is_faulty, failed.iter().all(FailedRead::is_unknown_layout)) {
             (true, _) => Self::Unhealthy,
-            (false, []) => Self::Healthy,
-            (false, _) => Self::Unknown,
+            (false, true) => Self::Healthy,
+            (false, false) => Self::Unknown,
         }
     }
 

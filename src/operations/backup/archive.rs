@@ -8,6 +8,7 @@ use std::thread;
 use anyhow::{Context as _, Result, anyhow, ensure};
 
 use super::delays::Holds;
+use super::expiring;
 use super::repository::Backup;
 use super::restartable::Restartable;
 use crate::chart::ResourceNames;
@@ -190,8 +191,9 @@ impl Unpack {
         let force_load =
             (self.ordinal == 0 && !copy.khepri && !self.backup.manifest.is_cold).to_string();
         let held = Holds::new(&self.backup.manifest).dirs(self.ordinal).join(" ");
+        let reset = expiring::must_reset_countdowns(&self.backup.manifest, copy).to_string();
 
-        let mut words = vec![copy.sha256.as_str(), &copy.dir, &force_load, &held];
+        let mut words = vec![copy.sha256.as_str(), &copy.dir, &force_load, &reset, &held];
         words.extend(copy.stale_dirs.iter().map(String::as_str));
         Restartable::new(target, &self.mount, include_str!("unpack.sh"), &words)
     }

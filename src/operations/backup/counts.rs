@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::balance::{self, Balance};
 use super::delays::{self, Holds};
+use super::expiring;
 use super::manifest::Manifest;
 use super::repository::Backup;
 use crate::chart::ResourceNames;
@@ -121,7 +122,8 @@ impl TaskOutput for CountComparison {
 struct CompareCounts(Arc<Backup>);
 
 pub(crate) fn compare(backup: &Arc<Backup>) -> Step {
-    let warnings = delays::warnings(&backup.manifest).into_iter().map(Text::from).collect();
+    let risks = [delays::warning(&backup.manifest), expiring::until_restore(&backup.manifest)];
+    let warnings = risks.into_iter().flatten().map(Text::from).collect();
     let step = Step::reads(Verb::COUNT, "the messages", "and compare each queue with the backup");
     Step { warnings, ..step }.action(CompareCounts(Arc::clone(backup))).listed()
 }

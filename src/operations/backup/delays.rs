@@ -92,39 +92,26 @@ pub(super) fn between_copies(manifest: &Manifest) -> Vec<DelayFlow<'_>> {
     flows
 }
 
-/// Losses that can't be prevented when restoring this backup.
-pub(super) fn warnings(manifest: &Manifest) -> Vec<String> {
-    let mut warnings = Vec::new();
-
+/// The loss that can't be prevented when restoring this backup.
+pub(super) fn warning(manifest: &Manifest) -> Option<String> {
     let flows = flows(manifest);
     let sources: BTreeSet<_> =
         flows.iter().filter(|flow| flow.can_drop()).map(|flow| &flow.source.id).collect();
-    if !sources.is_empty() {
-        let names: Vec<String> = sources.iter().map(ToString::to_string).collect();
-        let limit = if Holds::new(manifest).is_empty() {
-            "These brokers can't boot without their virtual hosts, so mqctl can't prevent that"
-        } else {
-            "mqctl starts the targets first, which may not be enough if the routes form a cycle"
-        };
-        warnings.push(format!(
-            "these queues use at-most-once dead-lettering, so a restore drops their expired \
-             messages if the target queue isn't running yet: {}. {limit}",
-            named(&names)
-        ));
+    if sources.is_empty() {
+        return None;
     }
 
-    let expiring = manifest.queues.iter().filter(|queue| {
-        queue.kind == QueueType::Quorum && queue.expires.is_some() && queue.messages > 0
-    });
-    let names: Vec<String> = expiring.map(|queue| queue.id.to_string()).collect();
-    if !names.is_empty() {
-        warnings.push(format!(
-            "these quorum queues and their messages will be deleted if `expires` runs out \
-             between the backup and the restore: {}",
-            named(&names)
-        ));
-    }
-    warnings
+    let names: Vec<String> = sources.iter().map(ToString::to_string).collect();
+    let limit = if Holds::new(manifest).is_empty() {
+        "These brokers can't boot without their virtual hosts, so mqctl can't prevent that"
+    } else {
+        "mqctl starts the targets first, which may not be enough if the routes form a cycle"
+    };
+    Some(format!(
+        "these queues use at-most-once dead-lettering, so a restore drops their expired messages \
+         if the target queue isn't running yet: {}. {limit}",
+        named(&names)
+    ))
 }
 
 /// The virtual hosts where startup order determines whether dead letters arrive.

@@ -6,6 +6,7 @@ mod balance;
 pub(crate) mod counts;
 pub mod create;
 pub(crate) mod delays;
+mod expiring;
 pub mod manifest;
 pub(crate) mod move_volumes;
 pub(crate) mod offer;

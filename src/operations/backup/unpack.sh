@@ -1,9 +1,9 @@
 # shellcheck shell=sh
-# Usage: unpack.sh SHA256 DIRECTORY FORCE_LOAD HELD_VHOSTS [STALE_DIRECTORY...]
+# Usage: unpack.sh SHA256 DIRECTORY FORCE_LOAD RESET_COUNTDOWNS HELD_VHOSTS [STALE_DIRECTORY...]
 # Replaces a broker's data with the archive on stdin. Paths in the archive are relative to /.
 set -eu
-expected=$1 folder=$2 force_load=$3 held_vhosts=$4
-shift 4
+expected=$1 folder=$2 force_load=$3 reset_countdowns=$4 held_vhosts=$5
+shift 5
 
 mkdir -p "$folder"
 find "$folder" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {} +
@@ -17,6 +17,9 @@ fi
 
 rm -rf "$@"
 if [ "$force_load" = true ]; then touch "$folder/force_load"; fi
+
+# Without this record, classic queues recover as they do after a crash, and their `expires` starts over. See expiring.rs.
+if [ "$reset_countdowns" = true ]; then rm -f "$folder"/msg_stores/vhosts/*/recovery.dets; fi
 
 # This marker keeps a virtual host from starting until mqctl releases it. See mqctl_holds.erl.
 # The archive may contain the markers that the backup set. RabbitMQ rewrites its own file of that name on every boot.

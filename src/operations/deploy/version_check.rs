@@ -132,10 +132,13 @@ pub(super) fn fetch_compatibility(
     let applications = Applications::fetch(context, request.release, &compatibility::QUERY);
     context.stop_if_interrupted()?;
 
-    // Other checks catch a broker that doesn't respond, but not one that lacks a function.
+    // Other checks catch a broker that doesn't respond, but not one that lacks a function. The
+    // forecast itself lists what an unknown layout has hidden.
     let gaps: Vec<String> = match &applications {
         Ok(found) => {
-            found.failed.iter().filter(|it| it.is_essential()).map(|it| it.reason.clone()).collect()
+            let gaps =
+                found.failed.iter().filter(|it| it.is_essential() && !it.is_unknown_layout());
+            gaps.map(|it| it.reason.clone()).collect()
         }
         Err(error) => vec![error.to_string()],
     };

@@ -139,6 +139,7 @@ impl Outage {
             if readings.failed.is_empty() {
                 readings.failed.clone_from(&report.failed);
             }
+            readings.failed.extend(report.unchecked());
         }
 
         let missing_secrets = fetch_missing_secrets(context, &release, &state)?;

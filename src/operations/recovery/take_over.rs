@@ -90,7 +90,7 @@ impl Recovery<'_> {
         for pod in self.evidence.pods_where(is_dropped) {
             let cost = format!(
                 "{pod} is given up too, because only one broker can stay on a version of Ra that \
-                 mqctl hasn't been tested with"
+                 mqctl doesn't know"
             );
             step.effects.push(cost.into());
         }

@@ -9,8 +9,8 @@
 %% one.
 -spec connected() -> [map()].
 connected() ->
-    Rows = ets:select(connection_created, [{{'_', '$1'}, [], ['$1']}], 200),
-    Logins = lists:sort(logins(Rows, [])),
+    Add = fun(Rows, Found) -> lists:umerge(logins(Rows), Found) end,
+    Logins = mqctl_metrics:fold_facts(node(), connection_created, Add, []),
     Sample = lists:ukeysort(1, Logins),
 
     Backends = backends(),
@@ -21,11 +21,8 @@ connected() ->
     lists:sublist(Kinds ++ (Clients -- Kinds), 20).
 
 
-%% Reads in chunks, because client properties can be large. Connections from within the broker have
-%% no port.
-logins('$end_of_table', Found) ->
-    Found;
-logins({Rows, Continuation}, Found) ->
+%% Connections from within the broker have no port.
+logins(Rows) ->
     Column =
         fun(Key) ->
                 lists:zipwith(fun proplists:get_value/2, lists:duplicate(length(Rows), Key), Rows)
@@ -36,7 +33,7 @@ logins({Rows, Continuation}, Found) ->
     IsComplete = [{is_integer, '$1'}, {is_binary, '$2'}, {is_binary, '$3'}],
     Logins = mqctl_columns:match(lists:zip3(Ways, Column(user), Column(vhost)),
                                  {{{'$1', '_', '_'}, '$2', '$3'}, IsComplete, ['$_']}),
-    logins(ets:select(Continuation), lists:umerge(lists:usort(Logins), Found)).
+    lists:usort(Logins).
 
 
 describe({{Port, Protocol, {Mechanism, Tls}}, User, Vhost}, Backends) ->

@@ -26,7 +26,7 @@ describe(#{<<"mount">> := Mount}) ->
                      || Path <- Others,
                         not lists:prefix(filename:split(Dir), filename:split(Path)) ],
       bytes => mqctl_files:dir_size(Dir),
-      vhostDirs => mqctl_holds:dirs(),
+      vhostDirs => mqctl_errors:if_known(vhostDirs, fun() -> mqctl_holds:dirs() end, #{}),
       diskLimit => rabbit_disk_monitor:get_disk_free_limit(),
       links =>
           [ #{plugin => Plugin, name => mqctl_text:from_bytes(proplists:get_value(name, Parameter))}
@@ -42,19 +42,19 @@ path(Path) ->
 
 %% Message counts for every queue in the cluster, plus whatever could explain a later difference.
 %% Fails if a queue doesn't respond. `onlyTransient` leaves out the queues that can't hold transient
-%% messages.
+%% messages, and `onlyExpiring` most of those without `expires`.
 -spec count(map()) -> map().
 count(Input) ->
-    Earlier = deliveries(mqctl_activity:sample(#{})),
+    Earlier = deliveries(mqctl_activity:removals()),
     timer:sleep(500),
-    Later = deliveries(mqctl_activity:sample(#{})),
+    Later = deliveries(mqctl_activity:removals()),
 
     Queues = [ {Queue, mqctl_queues:settings(Queue)} || Queue <- queues_to_count(Input) ],
     Routes = routes(Queues),
     Rows = count_queues(Queues, Routes),
 
     %% This comes last, so that it includes everything that has affected the counts.
-    Samples = mqctl_activity:sample(#{}),
+    Samples = mqctl_activity:removals(),
     Delivered = deliveries(Samples),
     #{
       queues => [ Row#{
@@ -64,6 +64,7 @@ count(Input) ->
                    }
                   || #{vhost := Vhost, name := Name} = Row <- Rows, Id <- [{Vhost, Name}] ],
       routes => Routes,
+      version => list_to_binary(rabbit_misc:version()),
       time => os:system_time(millisecond),
       uptime => element(1, erlang:statistics(wall_clock)),
       delivered => lists:sum([ Count || #{delivered := Count} <- Samples ]),
@@ -80,6 +81,11 @@ queues_to_count(#{<<"onlyTransient">> := true}) ->
       || Queue <- mqctl_queues:shared(),
          mqctl_queues:type(Queue) =:= classic,
          lists:member(amqqueue:qnode(Queue), Running) ];
+queues_to_count(#{<<"onlyExpiring">> := true}) ->
+    %% One search covers the arguments and the policies, and is much faster than `settings`.
+    Word = binary:compile_pattern(<<"expires">>),
+    [ Queue
+      || Queue <- mqctl_queues:shared(), binary:match(term_to_binary(Queue), Word) =/= nomatch ];
 queues_to_count(_Input) ->
     mqctl_queues:shared().
 
@@ -163,7 +169,8 @@ if_present(Queue, Count) ->
     case mqctl_errors:or_null(fun() -> [Count()] end) of
         [Row] -> [Row];
         null ->
-            IsDeleted = not lists:keymember(amqqueue:get_name(Queue), 2, mqctl_queues:all()),
+            Names = lists:map(fun amqqueue:get_name/1, mqctl_queues:all()),
+            IsDeleted = not lists:member(amqqueue:get_name(Queue), Names),
             IsDeleted orelse
             mqctl_errors:fail("the queue `~ts` is not responding", [mqctl_queues:title(Queue)]),
             []
@@ -193,19 +200,36 @@ count_queue(Queue, Settings) ->
               isAtMostOnce => mqctl_dead_letters:is_at_most_once(Queue, Settings),
               countedAt => os:system_time(millisecond),
               messageTtl => duration(Type, <<"message-ttl">>, Settings),
-              firstExpiry => hd([ mqctl_expiry:first_message(Queue) || Ready > 0 ] ++ [null]),
               expires => duration(Type, <<"expires">>, Settings),
-              lastUse => hd([ mqctl_expiry:last_use(Queue)
+              lastUse => hd([ last_use(Queue)
                               || is_map_key(<<"expires">>, Settings), Consumers =:= 0 ] ++ [null])
              },
 
+    %% The first message may arrive or leave during the count. Without its expiry, a restore would
+    %% report it as missing.
+    Earlier = hd([ first_expiry(Queue, Facts) || Ready > 0 ] ++ [null]),
     case maps:merge(Facts, messages(Type, Queue)) of
-        %% The first message may have arrived just now. Without its expiry, a restore would report
-        %% it as missing.
-        #{firstExpiry := null, messages := Messages} = Row when Messages > 0 ->
-            Row#{firstExpiry := mqctl_expiry:first_message(Queue)};
-        Row -> Row
+        #{messages := Messages} = Row when Earlier =:= null, Messages > 0 ->
+            Row#{firstExpiry => first_expiry(Queue, Facts)};
+        Row -> Row#{firstExpiry => Earlier}
     end.
+
+
+%% For a queue with messages. If mqctl can't tell, one that looks like a classic delay queue counts
+%% as due, which gets it a delay queue's protection.
+first_expiry(Queue, Facts) ->
+    Assumed =
+        case Facts of
+            #{route := null} -> null;
+            #{type := classic, consumers := 0, countedAt := Now} -> Now;
+            _ -> null
+        end,
+    mqctl_errors:if_known(expiry, fun() -> mqctl_expiry:first_message(Queue) end, Assumed).
+
+
+%% Without an answer, the countdown is taken to start with the count.
+last_use(Queue) ->
+    mqctl_errors:if_known(expiry, fun() -> mqctl_expiry:last_use(Queue) end, null).
 
 
 recount(Queue, #{type := Type} = Row) ->
@@ -276,11 +300,9 @@ messages(stream, Queue) ->
     #{messages => Messages, mostMessages => Messages, transient => 0, firstOffset => max(First, 0)}.
 
 
-%% Each quorum queue member has a directory whose name is never reused.
 member_dirs(Broker) ->
-    #{data_dir := Dir} = erpc:call(Broker, ra_system, fetch, [quorum_queues], 5000),
-    Configurations = erpc:call(Broker, filelib, wildcard, ["*/config", Dir], 30000),
-    [ path(filename:join(Dir, filename:dirname(File))) || File <- Configurations ].
+    Dirs = mqctl_errors:if_known(memberDirs, fun() -> mqctl_raft_members:dirs(Broker) end, []),
+    [ path(Dir) || Dir <- Dirs ].
 
 
 %% Undoes `disconnect`, `stop` and any `holds` if mqctl goes silent for this many `seconds`.
@@ -348,11 +370,10 @@ await_leaders(#{<<"size">> := Size}) ->
                  || #{type := Type, vhost := Vhost} = Queue <- Listed,
                     Type =:= stream orelse not lists:member(Vhost, Held) ],
 
-    [ drop_stale_names(Broker, Impaired) || Broker <- Running ],
-    [ replace_stale_member(lookup(Queue), Broker)
-      || #{type := quorum, members := Members, online := Online} = Queue <- Impaired,
-         Broker <- Members -- Online,
-         lists:member(Broker, Running) ],
+    Quorum = [ {lookup(Queue), Members -- Online}
+               || #{type := quorum, members := Members, online := Online} = Queue <- Impaired ],
+    [ mqctl_errors:if_known(fun() -> drop_stale_members(Broker, Quorum) end, ok)
+      || Broker <- Running ],
 
     %% A stream needs its coordinator, which has a member on each broker.
     HasMajority = fun(Members) -> 2 * length(Members -- Running) < length(Members) end,
@@ -375,37 +396,22 @@ call_election(#{online := Online} = Queue) ->
       || Broker <- lists:sublist(Online, 1) ].
 
 
-%% A restore skips the directory of a queue that was deleted during the backup, but its name stays
-%% registered. In RabbitMQ 3.10, a later queue with that name would lose its member on this broker.
-%% `replace_stale_member` handles the names of `Impaired` queues.
-drop_stale_names(Broker, Impaired) ->
-    #{names := #{directory_rev := Registry}} = ra_system:fetch(quorum_queues),
-    InUse =
-        [ element(1, amqqueue:get_pid(lookup(Queue))) || #{type := quorum} = Queue <- Impaired ] ++
-        erpc:call(Broker, erlang, registered, [], 5000),
-    Dirs = lists:map(fun filename:basename/1, member_dirs(Broker)),
+%% A restore skips the directory of a queue that was deleted during the backup, but its member stays
+%% registered. RabbitMQ 3.10 then won't start a member for a queue with the same name. Takes the
+%% impaired queues, each with the brokers whose member is down.
+drop_stale_members(Broker, Impaired) ->
+    Ids = [ list_to_binary(filename:basename(Dir)) || Dir <- mqctl_raft_members:dirs(Broker) ],
+    Running = erpc:call(Broker, erlang, registered, [], 5000),
+    Stale = [ Name
+              || {Name, Id} <- mqctl_raft_members:registered(Broker),
+                 not lists:member(Id, Ids),
+                 not lists:member(Name, Running) ],
 
-    [ erpc:call(Broker, dets, delete, [Registry, Name], 5000)
-      || {Name, Id} <- erpc:call(Broker, dets, match_object, [Registry, '_'], 5000),
-         not lists:member(Name, InUse),
-         not lists:member(Id, Dirs) ].
-
-
-%% A restore skips the directory of a queue's deleted predecessor. RabbitMQ 3.10 still has it
-%% registered, and won't start a member.
-replace_stale_member(Queue, Broker) ->
-    Id = identity(quorum, Queue, Broker),
-    case is_binary(Id) andalso
-         not lists:member(Id, lists:map(fun filename:basename/1, member_dirs(Broker))) of
-        true ->
-            %% In 3.10, `ra_directory:unregister_name` ignores a member that hasn't started.
-            #{names := #{directory_rev := Registry}} = ra_system:fetch(quorum_queues),
-            erpc:call(Broker, dets, delete, [Registry, element(1, amqqueue:get_pid(Queue))], 5000),
-            erpc:call(
-              Broker, rabbit_quorum_queue, recover, [amqqueue:get_vhost(Queue), [Queue]], 10000);
-        false ->
-            ok
-    end.
+    [ mqctl_raft_members:unregister(Broker, Name) || Name <- Stale ],
+    [ erpc:call(Broker, rabbit_quorum_queue, recover, [amqqueue:get_vhost(Queue), [Queue]], 10000)
+      || {Queue, Down} <- Impaired,
+         lists:member(Broker, Down),
+         lists:member(element(1, amqqueue:get_pid(Queue)), Stale) ].
 
 
 lookup(#{vhost := Vhost, name := Name}) ->

@@ -2,7 +2,8 @@
 %% `rabbit_core_metrics` tables.
 -module(mqctl_channels).
 
--export([ids/1, counters/0, flows/3, consumers/0, local_consumers/0, pending/0, ask/2]).
+-export([ids/1, counters/0, publishers/0, flows/3]).
+-export([consumers/0, local_consumers/0, pending/0, ask/2]).
 
 
 %% These identify channels or connections within a single response.
@@ -15,23 +16,37 @@ ids(Pids) ->
 %% Prometheus plugins both set.
 -spec counters() -> #{{atom(), pid(), Resource :: tuple(), Exchange :: term()} => pos_integer()}.
 counters() ->
-    %% `get`, `get_no_ack`, `deliver`, `deliver_no_ack`, `redeliver`, `ack`
-    Deliveries = {{'$1', '$2'}, '$3', '$4', '$5', '$6', '$7', '$8', '_', '_'},
+    Publishes = #{channel => '$1', queue => '$2', exchange => '$3', published => '$4'},
+    Drops = #{channel => '$1', exchange => '$2', dropped => '$3'},
+    Deliveries = #{
+                   channel => '$1',
+                   queue => '$2',
+                   got => '$3',
+                   got_without_ack => '$4',
+                   delivered => '$5',
+                   delivered_without_ack => '$6',
+                   redelivered => '$7',
+                   acknowledged => '$8'
+                  },
     WithoutAck = {'+', '$4', '$6'},
     Counters =
-        [{published, channel_queue_exchange_metrics, {{'$1', {'$2', '$3'}}, '$4', '_'}, '$3', '$4'},
-         {unroutable,
-          channel_exchange_metrics,
-          {{'$1', '$2'}, '_', '_', '_', '$3', '_'},
-          any,
-          '$3'},
+        [{published, channel_queue_exchange_metrics, Publishes, '$3', '$4'},
+         {unroutable, channel_exchange_metrics, Drops, any, '$3'},
          {delivered, channel_queue_metrics, Deliveries, any, {'+', {'+', '$3', '$5'}, WithoutAck}},
          {acknowledged, channel_queue_metrics, Deliveries, any, {'+', '$8', WithoutAck}},
          {redelivered, channel_queue_metrics, Deliveries, any, '$7'}],
     maps:from_list(
       lists:append(
-        [ ets:select(Table, [{Row, [{'>', Value, 0}], [{{{{Kind, '$1', '$2', Exchange}}, Value}}]}])
-          || {Kind, Table, Row, Exchange, Value} <- Counters ])).
+        [ mqctl_metrics:select(
+            Table, Columns, [{'>', Value, 0}], {{{{Kind, '$1', '$2', Exchange}}, Value}})
+          || {Kind, Table, Columns, Exchange, Value} <- Counters ])).
+
+
+%% How many messages each channel has published, with one pair for each exchange.
+-spec publishers() -> [{pid(), pos_integer()}].
+publishers() ->
+    Columns = #{channel => '$1', published => '$2'},
+    mqctl_metrics:select(channel_exchange_metrics, Columns, [{'>', '$2', 0}], {{'$1', '$2'}}).
 
 
 %% Rows of kind, channel, queue and count. For unroutable messages, the exchange takes the place of
@@ -64,11 +79,20 @@ consumers() ->
 %% are queried, because a classic queue's consumers are recorded on the broker that hosts it.
 -spec local_consumers() -> [{tuple(), pid(), term(), term()}].
 local_consumers() ->
-    Local = [{{{'$1', '$2', '$3'}, '_', '_', '$4', '_', '_', '$5'},
-              [{'=:=', {node, '$2'}, node()}],
-              [{{{{'$1', '$2', '$3'}}, '$4', '$5'}}]}],
-    Replies = erpc:multicall([node() | nodes()], ets, select, [consumer_created, Local], 1000),
-    Consumers = lists:ukeysort(1, lists:append([ Rows || {ok, Rows} <- Replies ])),
+    Columns = #{queue => '$1', channel => '$2', tag => '$3', prefetch => '$4', arguments => '$5'},
+    IsLocal = {'=:=', {node, '$2'}, node()},
+    Select = fun(Broker) ->
+                     mqctl_metrics:select(Broker,
+                                          consumer_created,
+                                          Columns,
+                                          [IsLocal],
+                                          {{{{'$1', '$2', '$3'}}, '$4', '$5'}})
+             end,
+
+    %% Hung brokers would otherwise time out one after the other.
+    Rows = [ mqctl_errors:or_else(fun() -> Select(Broker) end, [])
+             || {ok, Broker} <- erpc:multicall([node() | nodes()], erlang, node, [], 1000) ],
+    Consumers = lists:ukeysort(1, lists:append(Rows)),
     mqctl_columns:match(Consumers,
                         {{{'$1', '$2', '_'}, '$3', '$4'}, [], [{{'$1', '$2', '$3', '$4'}}]}).
 
@@ -77,10 +101,10 @@ local_consumers() ->
 %% ones that look idle in the statistics are skipped.
 -spec pending() -> [map()].
 pending() ->
-    All = ets:select(channel_created, [{{'$1', '_'}, [], ['$1']}]),
+    All = mqctl_metrics:select(channel_created, #{channel => '$1'}, [], '$1'),
     Idle = [ Channel
              || length(All) > 200,
-                {Channel, Facts} <- ets:tab2list(channel_metrics),
+                {Channel, Facts} <- mqctl_metrics:all_facts(channel_metrics),
                 lists:member({messages_unacknowledged, 0}, Facts) andalso
                 lists:member({transactional, false}, Facts) ],
 
@@ -125,22 +149,19 @@ bytes(Channel) ->
     end.
 
 
-%% The queue and time of each delivery are only available in the channel state (element 6, from
-%% RabbitMQ 3.8 to 4.3). Copying it takes about 200 bytes per delivery, so huge states are skipped.
+%% The queue and time of each delivery. That takes a copy of the channel's state, so huge ones are
+%% skipped.
 held(_Channel, Unacked) when Unacked =:= 0; Unacked > 100000 ->
     [];
 held(Channel, _Unacked) ->
-    mqctl_errors:or_else(fun() -> held(Channel) end, []).
+    Read = fun() -> mqctl_errors:or_else(fun() -> held(Channel) end, []) end,
+    mqctl_errors:if_known(heldMessages, Read, []).
 
 
 held(Channel) ->
-    [State] = [ Field
-                || Field <- tuple_to_list(sys:get_state(Channel, 500)), element(1, Field) =:= ch ],
-    Deliveries = mqctl_versions:pending_acks(lqueue:to_list(element(6, State))),
-    ByQueue = ets:match_spec_compile(
-                [{{pending_ack, '$1', '_', '$2', '$3', '_'}, [], [{{'$3', {{'$2', '$1'}}}}]}]),
-    Groups = sofs:to_external(
-               sofs:relation_to_family(sofs:relation(ets:match_spec_run(Deliveries, ByQueue)))),
+    ByQueue = mqctl_columns:match(mqctl_client_state:deliveries(Channel),
+                                  {{'$1', '$2', '$3'}, [], [{{'$1', {{'$2', '$3'}}}}]}),
+    Groups = sofs:to_external(sofs:relation_to_family(sofs:relation(ByQueue))),
     [ #{
         queue => hd(mqctl_text:resource_names([Queue])),
         messages => length(Times),

@@ -4,13 +4,13 @@
 -export([list/1, addresses/1, is_selected/2, text/1]).
 
 
-%% Every user and virtual host pair with a connection. These are elements 11 and 4 of the
-%% `tracked_connection` record, from RabbitMQ 3.10 to 4.3.
+%% Every user and virtual host pair with a connection.
 -spec list(map()) -> [#{user := binary(), vhost := binary()}].
 list(_Input) ->
-    lists:usort([ #{user => text(element(11, Tracked)), vhost => text(element(4, Tracked))}
-                  || Tracked <- rabbit_connection_tracking:list(),
-                     is_binary(element(4, Tracked)) ]).
+    Tracked = rabbit_connection_tracking:list(),
+    Pairs = mqctl_records:fields(tracked_connection, [username, vhost], Tracked),
+    lists:usort([ #{user => text(User), vhost => text(Vhost)}
+                  || {User, Vhost} <- lists:usort(Pairs), is_binary(Vhost) ]).
 
 
 %% `null` in the filter selects every user, or every virtual host.
@@ -24,28 +24,20 @@ is_selected(#{user := User, vhost := Vhost},
 %% broker doesn't respond.
 -spec addresses(binary()) -> [map()].
 addresses(Excluded) ->
+    Add = fun(Rows, Found) -> Found ++ addresses(Rows, Excluded) end,
+    lists:append([ mqctl_metrics:fold_facts(Broker, connection_created, Add, [])
+                   || Broker <- mqctl_versions:running_members() ]).
+
+
+addresses(Rows, Excluded) ->
     [ #{
         host => host(Facts),
         port => port(proplists:get_value(peer_port, Facts)),
         user => text(proplists:get_value(user, Facts))
        }
-      || Broker <- mqctl_versions:running_members(),
-         Pids <- chunks(select(Broker, [{{'$1', '_'}, [], ['$1']}])),
-         Facts <- select(Broker, [ {{Pid, '$1'}, [], ['$1']} || Pid <- Pids ]),
+      || Facts <- Rows,
          proplists:get_value(type, Facts) =/= direct,
          binary:match(name(proplists:get_value(client_properties, Facts)), Excluded) =:= nomatch ].
-
-
-select(Broker, Specification) ->
-    erpc:call(Broker, ets, select, [connection_created, Specification], 5000).
-
-
-%% Client properties can be arbitrarily large, and another broker's response arrives in one piece.
-chunks(Pids) when length(Pids) =< 200 ->
-    [Pids];
-chunks(Pids) ->
-    {Chunk, Rest} = lists:split(200, Pids),
-    [Chunk | chunks(Rest)].
 
 
 name(Properties) ->

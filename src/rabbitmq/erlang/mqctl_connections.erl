@@ -17,7 +17,7 @@ describe(Events) ->
     Ended = group(Opened -- Open),
 
     Channels = [ {Channel, proplists:get_value(connection, Facts)}
-                 || {Channel, Facts} <- ets:tab2list(channel_created) ],
+                 || {Channel, Facts} <- mqctl_metrics:all_facts(channel_created) ],
     NewChannels = [ {pid(Channel), pid(Connection)}
                     || #{
                          event := <<"channel.created">>, pid := Channel, connection := Connection
@@ -44,7 +44,7 @@ describe(Events) ->
 sessions() ->
     Deadline = erlang:monotonic_time(millisecond) + 3000,
     [ {Session, Pid}
-      || {Pid, Facts} <- ets:tab2list(connection_created),
+      || {Pid, Facts} <- mqctl_metrics:all_facts(connection_created),
          proplists:get_value(protocol, Facts) =:= {1, 0} andalso
          erlang:monotonic_time(millisecond) < Deadline,
          Session <- mqctl_errors:or_else(fun() -> mqctl_versions:sessions(Pid) end, []) ].
@@ -53,7 +53,7 @@ sessions() ->
 %% A killed connection's row lingers for up to two minutes.
 open() ->
     [ {{proplists:get_value(peer_host, Facts), proplists:get_value(user, Facts)}, Pid}
-      || {Pid, Facts} <- ets:tab2list(connection_created),
+      || {Pid, Facts} <- mqctl_metrics:all_facts(connection_created),
          node(Pid) =:= node() andalso is_process_alive(Pid) ].
 
 
@@ -92,8 +92,7 @@ by_id(Pairs) ->
 about([]) ->
     #{};
 about(Pids) ->
-    Facts =
-        lists:append([ Found || {_, Found} <- ets:lookup(connection_created, lists:last(Pids)) ]),
+    Facts = mqctl_metrics:facts(connection_created, lists:last(Pids)),
     Properties = [ {Key, mqctl_clients:text(Value)}
                    || {client_properties, [_ | _] = Table} <- Facts,
                       {Key, _, Value} <- Table,
@@ -113,13 +112,14 @@ close(#{<<"clients">> := Clients, <<"reason">> := Reason}) ->
                           Clients),
              Pid <- ClientPids ],
 
-    %% RabbitMQ closes each protocol differently. The pid is element 6 of the `tracked_connection`
-    %% record.
+    %% RabbitMQ closes each protocol differently.
+    Tracked = rabbit_connection_tracking:list_on_node(node()),
+    TrackedPids = mqctl_records:fields(tracked_connection, [pid], Tracked),
     Closers = [ spawn(rabbit_connection_tracking,
                       close_connections,
-                      [[Tracked], binary_to_list(Reason), 0])
-                || Tracked <- rabbit_connection_tracking:list_on_node(node()),
-                   lists:member(element(6, Tracked), Pids) ],
+                      [[Connection], binary_to_list(Reason), 0])
+                || {Connection, {Pid}} <- lists:zip(Tracked, TrackedPids),
+                   lists:member(Pid, Pids) ],
 
     %% RabbitMQ would wait 30 seconds for a hung client to respond, and during an alarm it doesn't
     %% read responses at all. `terminate_connection` cuts that wait short. The exit signal is for

@@ -94,8 +94,14 @@ expiries(Counted) ->
     [ [hd(mqctl_text:resource_names([amqqueue:get_name(Queue)])), max(Time - Now, 0) div 1000]
       || {_, Queue} <- Longest,
          os:system_time(millisecond) < Now + 1000,
-         Time <- [mqctl_errors:or_null(fun() -> mqctl_expiry:first_message(Queue) end)],
+         Time <- [first_expiry(Queue)],
          is_integer(Time) ].
+
+
+%% A queue that isn't listed may expire at any time.
+first_expiry(Queue) ->
+    Read = fun() -> mqctl_errors:or_null(fun() -> mqctl_expiry:first_message(Queue) end) end,
+    mqctl_errors:if_known(Read, null).
 
 
 %% Returns `[Messages, Consumers]` for each responsive queue that this broker leads. Queries the
@@ -128,15 +134,12 @@ classic_counts(Broker, Queues) ->
 
 %% A follower may not have applied its log yet, and would report too few messages.
 quorum_counts(Broker, Queues) ->
-    States = ask(Broker, ets, tab2list, [ra_state]),
-    Leaders =
-        mqctl_columns:match(States,
-                            {'$1', [{'=:=', {element, 2, '$1'}, leader}], [{element, 1, '$1'}]}),
-
     Rows = lists:zip(lists:map(fun amqqueue:get_pid/1, Queues),
                      lists:map(fun amqqueue:get_name/1, Queues)),
     ByServer =
         maps:from_list(mqctl_columns:match(Rows, {{{'$1', '_'}, '$2'}, [], [{{'$1', '$2'}}]})),
+    Roles = maps:to_list(mqctl_raft_members:roles(Broker, maps:keys(ByServer))),
+    Leaders = mqctl_columns:match(Roles, {{'$1', leader}, [], ['$1']}),
     {Names, Resources} = lists:unzip(maps:to_list(maps:with(Leaders, ByServer))),
 
     Each = fun(Value) -> lists:duplicate(length(Names), Value) end,

@@ -10,23 +10,22 @@ read() ->
     Groups = mqctl_versions:global_counters(node()),
     All = [ Values || {_, Values} <- Groups ],
     Dropped = [ Values || {#{dead_letter_strategy := disabled}, Values} <- Groups ],
+    Opened =
+        mqctl_metrics:select(connection_churn_metrics, #{opened_connections => '$1'}, [], '$1'),
     #{
       published => sum(messages_received_total, All),
       delivered => sum(messages_delivered_total, All),
       unroutable => sum(messages_unroutable_dropped_total, All),
       droppedAtLength => sum(messages_dead_lettered_maxlen_total, Dropped),
       droppedAtDeliveries => sum(messages_dead_lettered_delivery_limit_total, Dropped),
-      openedConnections => column(2, connection_churn_metrics),
-      refusedLogins => column(4, auth_attempt_metrics)
+      openedConnections => lists:sum(Opened),
+      refusedLogins => lists:sum([ proplists:get_value(auth_attempts_failed, Protocol)
+                                   || Protocol <- rabbit_core_metrics:get_auth_attempts() ])
      }.
 
 
 sum(Name, Groups) ->
     lists:sum([ Value || #{Name := Value} <- Groups ]).
-
-
-column(Position, Table) ->
-    lists:sum([ element(Position, Row) || Row <- ets:tab2list(Table) ]).
 
 
 %% Returns the total, the increase, and the increase per second of each counter.
@@ -42,7 +41,7 @@ changes(Before, After, Seconds) ->
 %% The connection count and message rates. Takes half a second if clients are connected.
 -spec activity() -> map().
 activity() ->
-    case ets:info(connection_created, size) of
+    case mqctl_metrics:count(node(), connection_created) of
         0 ->
             #{connections => 0, published => 0, delivered => 0};
         Connections ->

@@ -33,6 +33,5 @@ write(#{<<"id">> := Id}) ->
 %% ID and therefore the file name.
 path() ->
     Cluster = erlang:phash2(rabbit_runtime_parameters:value_global(internal_cluster_id)),
-    filename:join([mqctl_versions:data_dir(),
-                   "msg_stores",
-                   "mqctl-data-id-" ++ integer_to_list(Cluster)]).
+    filename:join(mqctl_data_dir:stores(mqctl_versions:data_dir()),
+                  "mqctl-data-id-" ++ integer_to_list(Cluster)).

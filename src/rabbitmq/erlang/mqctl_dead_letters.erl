@@ -133,7 +133,7 @@ follow({resource, _, exchange, <<>>}, Key, {Certainty, Names, Seen}) ->
 follow(Name, Key, {Certainty, Names, Seen} = Found) ->
     case not lists:member(Name, Seen) andalso rabbit_exchange:lookup(Name) of
         {ok, Exchange} ->
-            {HopCertainty, Matches} = destinations(element(3, Exchange), Name, Key),
+            {HopCertainty, Matches} = destinations(mqctl_exchanges:type(Exchange), Name, Key),
             Alternate = [ Other
                           || HopCertainty =:= uncertain orelse Matches =:= [],
                              Other <- alternate(Name, Exchange) ],
@@ -155,12 +155,12 @@ destinations(direct, Exchange, Key) when is_binary(Key) ->
     {certain, rabbit_router:match_routing_key(Exchange, [Key])};
 destinations(topic, Exchange, Key) when is_binary(Key) ->
     {certain, [ To
-                || {binding, _, Pattern, To, _} <- rabbit_binding:list_for_source(Exchange),
+                || {_, Pattern, To, _} <- mqctl_bindings:from(Exchange),
                    matches_topic(Pattern, Key) ]};
 destinations(fanout, Exchange, _Key) ->
-    {certain, [ To || {binding, _, _, To, _} <- rabbit_binding:list_for_source(Exchange) ]};
+    {certain, [ To || {_, _, To, _} <- mqctl_bindings:from(Exchange) ]};
 destinations(_Type, Exchange, _Key) ->
-    {uncertain, [ To || {binding, _, _, To, _} <- rabbit_binding:list_for_source(Exchange) ]}.
+    {uncertain, [ To || {_, _, To, _} <- mqctl_bindings:from(Exchange) ]}.
 
 
 alternate({resource, Vhost, _, _}, Exchange) ->

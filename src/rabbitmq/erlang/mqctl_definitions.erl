@@ -166,9 +166,9 @@ delete(<<"bindings">>,
        By) ->
     Exchange = rabbit_misc:r(Vhost, exchange, Source),
     Target = rabbit_misc:r(Vhost, binary_to_atom(Type, utf8), Destination),
+    Bindings = rabbit_binding:list_for_source_and_destination(Exchange, Target),
     [ rabbit_binding:remove(Binding, By)
-      || {binding, _, ItsKey, _, Table} = Binding <- rabbit_binding:list_for_source_and_destination(
-                                                       Exchange, Target),
+      || {Binding, {_, ItsKey, _, Table}} <- lists:zip(Bindings, mqctl_bindings:describe(Bindings)),
          ItsKey =:= Key,
          as_in_json(Table) == Arguments ];
 delete(<<"queues">>, _Names, #{<<"inUse">> := InUse} = Entry, By) ->

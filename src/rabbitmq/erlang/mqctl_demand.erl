@@ -28,7 +28,7 @@ read() ->
         lists:max(
           [0 | [ length(ranch:procs(Listener, connections))
                  || {{acceptor, _, _} = Listener, _} <- ranch_server:get_listener_sups() ]]),
-    Channels = ets:select(channel_created, [{{'_', '$1'}, [], ['$1']}]),
+    Channels = mqctl_metrics:select(channel_created, #{facts => '$1'}, [], '$1'),
     Owners = lists:zipwith(fun proplists:get_value/2,
                            lists:duplicate(length(Channels), connection),
                            Channels),
@@ -72,12 +72,5 @@ message_sizes() ->
                  Size <- [Sum div Count | [ Bound +
                                             1 || {Bound, Within} <- Buckets, Within < Count ]] ];
         false ->
-            Filled =
-                ets:select(queue_coarse_metrics,
-                           [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], [{{'$1', '$2'}}]}]),
-            [ Bytes div Messages
-              || {Name, Messages} <- lists:sublist(Filled, 200),
-                 {_, Facts, _} <- ets:lookup(queue_metrics, Name),
-                 Bytes <- [proplists:get_value(message_bytes, Facts)],
-                 is_integer(Bytes) ]
+            [ Size || {_Queue, Size} <- mqctl_depths:average_sizes(200) ]
     end.

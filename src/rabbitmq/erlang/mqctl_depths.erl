@@ -4,7 +4,7 @@
 %% queues are also queried directly.
 -module(mqctl_depths).
 
--export([select/1, read/1, are_empty/1, listed/2, describe/3]).
+-export([select/1, read/1, are_empty/1, listed/2, describe/3, average_sizes/1]).
 
 
 %% `Selection` is `none`, `all`, `active` (queues with messages or consumers), `notable` (active
@@ -31,8 +31,7 @@ candidates(Selection) ->
     Own = mqctl_columns:filter(All, Rows, {{resource, '_', queue, Name}, '$1'}, Guards),
     Records = maps:from_list(lists:zip(lists:map(fun amqqueue:get_name/1, Own), Own)),
 
-    Sizes = ets:select(queue_coarse_metrics,
-                       [{{'$1', '_', '_', '$2', '_'}, [], [{{{'-', 0, '$2'}, '$1'}}]}]),
+    Sizes = from_statistics(fun() -> negated_sizes() end),
     {_, BySize} = lists:unzip(lists:sort(Sizes)),
     Names = maps:keys(Records),
     Unmeasured = Names -- BySize,
@@ -43,6 +42,12 @@ candidates(Selection) ->
       records => Records,
       asked => Largest ++ Unmeasured
      }.
+
+
+%% These sort with the largest queue first.
+negated_sizes() ->
+    Columns = #{queue => '$1', messages => '$2'},
+    mqctl_metrics:select(queue_coarse_metrics, Columns, [], {{{'-', 0, '$2'}, '$1'}}).
 
 
 %% On a large broker, most queues are idle. Only their names are kept, in case they become active
@@ -60,11 +65,30 @@ without_idle(#{selection := Selection, records := Records, asked := Asked} = Can
 
 
 active_in_statistics() ->
-    NonEmpty = ets:select(queue_coarse_metrics,
-                          [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], ['$1']}]),
-    Consumed = ets:select(consumer_created,
-                          [{{{'$1', '_', '_'}, '_', '_', '_', '_', '_', '_'}, [], ['$1']}]),
-    NonEmpty ++ Consumed.
+    Consumed = fun() -> mqctl_metrics:select(consumer_created, #{queue => '$1'}, [], '$1') end,
+    {NonEmpty, _Messages} = lists:unzip(from_statistics(fun() -> non_empty() end)),
+    NonEmpty ++ from_statistics(Consumed).
+
+
+non_empty() ->
+    Columns = #{queue => '$1', messages => '$2'},
+    mqctl_metrics:select(queue_coarse_metrics, Columns, [{'>', '$2', 0}], {{'$1', '$2'}}).
+
+
+%% A queue without statistics is queried directly.
+from_statistics(Read) ->
+    mqctl_errors:if_known(queueStatistics, Read, []).
+
+
+%% The average size of the messages in each queue, for at most `Limit` queues.
+-spec average_sizes(pos_integer() | infinity) -> [{tuple(), non_neg_integer()}].
+average_sizes(Limit) ->
+    NonEmpty = non_empty(),
+    {Names, Counts} = lists:unzip(lists:sublist(NonEmpty, min(Limit, length(NonEmpty)))),
+    Totals = mqctl_metrics:map_facts(
+               queue_metrics, Names, fun(Facts) -> proplists:get_value(message_bytes, Facts) end),
+    [ {Name, Bytes div Count}
+      || {Name, Count, Bytes} <- lists:zip3(Names, Counts, Totals), is_integer(Bytes) ].
 
 
 %% Returns the counts of each queried queue, with a timestamp in milliseconds.
@@ -140,8 +164,12 @@ describe(#{selection := Selection, listed := Selected}, Before, After) ->
     Queues = maps:values(Selected),
     Rows = rows(names_and_types(Selected), Before, After),
     Known = lists:zipwith(fun maps:merge/2, Rows, configurations(Queues)),
-    [ maps:merge(Row, details(Queue, Row, is_map(Selection)))
-      || {Queue, Row} <- lists:zip(Queues, Known) ].
+    Names = maps:keys(Selected),
+    Sizes = mqctl_errors:if_known(queueStatistics,
+                                  fun() -> sizes(Names) end,
+                                  lists:duplicate(length(Names), null)),
+    [ maps:merge(Row#{size => Size}, details(Queue, Row, is_map(Selection)))
+      || {Queue, Row, Size} <- lists:zip3(Queues, Known, Sizes) ].
 
 
 %% One search covers the arguments and both policies. Quorum queues have a delivery limit by
@@ -176,7 +204,8 @@ rows(Queues, Before, After) ->
     {Names, Types} = lists:unzip(Queues),
     Answers = maps:from_list(mqctl_columns:match(maps:to_list(After),
                                                  {{'$1', {'$2', '_'}}, [], [{{'$1', '$2'}}]})),
-    Counts = mqctl_columns:lookup(Names, maps:merge(recent_counts(Names), Answers), null),
+    Recent = maps:from_list(from_statistics(fun() -> recent_counts(Names) end)),
+    Counts = mqctl_columns:lookup(Names, maps:merge(Recent, Answers), null),
     Growth = mqctl_columns:lookup(Names, growth(Before, After), null),
 
     Columns = lists:zip3(mqctl_text:resource_names(Names), Types, lists:zip(Counts, Growth)),
@@ -186,18 +215,17 @@ rows(Queues, Before, After) ->
                          [#{id => '$1', type => '$2', counts => '$3', growth => '$4'}]}).
 
 
-%% Skips queues that have no statistics yet. Statistics take 2 KB per queue, so they're read one
-%% queue at a time.
+%% Skips queues that have no statistics yet.
 recent_counts(Names) ->
-    maps:from_list([ {Name,
-                      #{
-                        ready => Ready,
-                        unacked => Unacked,
-                        consumers => proplists:get_value(consumers, Facts, 0)
-                       }}
-                     || Name <- Names,
-                        {_, Ready, Unacked, _, _} <- ets:lookup(queue_coarse_metrics, Name),
-                        {_, Facts, _} <- ets:lookup(queue_metrics, Name) ]).
+    Columns = #{queue => '$1', ready => '$2', unacked => '$3'},
+    Rows = mqctl_metrics:lookup(queue_coarse_metrics, Names, Columns, {{'$1', '$2', '$3'}}),
+    {Measured, _, _} = lists:unzip3(Rows),
+    CountConsumers = fun(Facts) -> proplists:get_value(consumers, Facts, 0) end,
+    Consumers = mqctl_metrics:map_facts(queue_metrics, Measured, CountConsumers),
+    mqctl_columns:match(lists:zip(Rows, Consumers),
+                        {{{'$1', '$2', '$3'}, '$4'},
+                         [],
+                         [{{'$1', #{ready => '$2', unacked => '$3', consumers => '$4'}}}]}).
 
 
 %% Messages per second, for queues that responded both times.
@@ -247,33 +275,28 @@ details(Queue, Row, IsNamed) ->
       deadLetterTargets => dead_letter_targets(Name, IsUnconsumed andalso map_get(settings, Row)),
       bindings => [ [mqctl_text:from_bytes(Exchange), mqctl_text:from_bytes(Key)]
                     || IsNamed orelse IsUnconsumed,
-                       {binding,
-                        {resource, _, _, Exchange},
-                        Key,
-                        _,
-                        _} <- rabbit_binding:list_for_destination(Name) ],
+                       {{resource, _, _, Exchange}, Key, _, _} <- mqctl_bindings:to(Name) ],
       owner => hd([ hd(mqctl_channels:ids([Owner]))
                     || Owner <- [amqqueue:get_exclusive_owner(Queue)], is_pid(Owner) ] ++ [null]),
       members =>
           [ [Broker, Role]
             || IsNamed, map_get(type, Row) =/= other, {Broker, Role} <- mqctl_queues:roles(Queue) ],
-      autoDelete => amqqueue:is_auto_delete(Queue),
-      size => sizes(Name)
+      autoDelete => amqqueue:is_auto_delete(Queue)
      }.
 
 
-sizes(Name) ->
-    Facts = lists:append([ Statistics || {_, Statistics, _} <- ets:lookup(queue_metrics, Name) ]),
-    [Bytes, Process, BytesInMemory, InMemory] =
-        mqctl_columns:integers([message_bytes, memory, message_bytes_ram, messages_ram], Facts),
-    #{
-      messages =>
-          lists:sum([ Messages
-                      || {_, _, _, Messages, _} <- ets:lookup(queue_coarse_metrics, Name) ]),
-      bytes => Bytes,
-      memory => Process + BytesInMemory,
-      messagesInMemory => InMemory
-     }.
+sizes(Names) ->
+    Columns = #{queue => '$1', messages => '$2'},
+    Counts =
+        maps:from_list(mqctl_metrics:lookup(queue_coarse_metrics, Names, Columns, {{'$1', '$2'}})),
+    Items = [message_bytes, memory, message_bytes_ram, messages_ram],
+    Figures = mqctl_metrics:map_facts(
+                queue_metrics, Names, fun(Facts) -> mqctl_columns:integers(Items, Facts) end),
+
+    Size =
+        #{messages => '$1', bytes => '$2', memory => {'+', '$3', '$4'}, messagesInMemory => '$5'},
+    mqctl_columns:match(lists:zip(mqctl_columns:lookup(Names, Counts, 0), Figures),
+                        {{'$1', ['$2', '$3', '$4', '$5']}, [], [Size]}).
 
 
 %% The queues that dead letters can reach, or `null` if that depends on the message or on other
@@ -283,10 +306,8 @@ dead_letter_targets(_Name,
     [Key];
 dead_letter_targets({resource, Vhost, _, _}, #{<<"dead-letter-exchange">> := Exchange})
   when is_binary(Exchange), Exchange =/= <<>> ->
-    Bindings = rabbit_binding:list_for_source(
-                 rabbit_misc:r(Vhost, exchange, mqctl_text:to_bytes(Exchange))),
-    Queues = [ mqctl_text:from_bytes(Queue)
-               || {binding, _, _, {resource, _, queue, Queue}, _} <- Bindings ],
+    Bindings = mqctl_bindings:from(rabbit_misc:r(Vhost, exchange, mqctl_text:to_bytes(Exchange))),
+    Queues = [ mqctl_text:from_bytes(Queue) || {_, _, {resource, _, queue, Queue}, _} <- Bindings ],
     case length(Queues) =:= length(Bindings) of
         true -> lists:usort(Queues);
         false -> null

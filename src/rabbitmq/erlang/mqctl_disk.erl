@@ -52,21 +52,14 @@ bytes(Queue) ->
     max(mqctl_files:dir_size(Directory), stored_bodies(Queue)).
 
 
-directory(classic, Queue) ->
-    {resource, Vhost, queue, Name} = amqqueue:get_name(Queue),
-    <<Hash:128>> = erlang:md5([<<"queue">>, Vhost, Name]),
-    filename:join([rabbit_vhost:msg_store_dir_path(Vhost), "queues", integer_to_list(Hash, 36)]);
-directory(quorum, Queue) ->
-    hd(mqctl_files:quorum_dirs(Queue));
-directory(stream, Queue) ->
-    osiris_log:directory(map_get(name, amqqueue:get_type_state(Queue))).
+directory(classic, Queue) -> mqctl_data_dir:classic_dir(Queue);
+directory(quorum, Queue) -> hd(mqctl_files:quorum_dirs(Queue));
+directory(stream, Queue) -> mqctl_stream_files:dir(Queue).
 
 
 %% A classic queue may keep transient messages only in memory.
 stored_bodies(Queue) ->
-    Facts = lists:append([ Statistics
-                           || {_, Statistics, _} <- ets:lookup(queue_metrics,
-                                                               amqqueue:get_name(Queue)) ]),
+    Facts = mqctl_metrics:facts(queue_metrics, amqqueue:get_name(Queue)),
     [All, InMemory, Persistent] =
         mqctl_columns:integers([message_bytes, message_bytes_ram, message_bytes_persistent], Facts),
     max(Persistent, All - InMemory).

@@ -1,9 +1,9 @@
 %% Error handling and safe error messages. Exception terms can contain passwords and message bodies.
 %%
-%% Any release of RabbitMQ may remove an internal function. That must never look like an empty
-%% result or a silent broker, so other modules use `tolerate` or `or_else` instead of `catch`. A
-%% missing function gets past both, and fails the call unless an `optional` fact contains the
-%% damage.
+%% Any release of RabbitMQ may remove an internal function, or change a layout that `private/`
+%% reads. That must never look like an empty result or a silent broker, so other modules use
+%% `tolerate` or `or_else` instead of `catch`. Such an incompatibility gets past both, and fails the
+%% call unless an `optional` fact contains the damage.
 -module(mqctl_errors).
 
 -export([fail/1, fail/2,
@@ -15,6 +15,7 @@
          or_null/1,
          retry/2]).
 -export([optional/3, mark_unavailable/2, with_unavailable/1]).
+-export([unknown_layout/2, if_known/2, if_known/3]).
 
 
 %% Aborts the call with a user-facing message.
@@ -48,7 +49,7 @@ describe(_Class, Reason, Stack) ->
     Callers = [ {Module, Function}
                 || {Module, Function, _, _} <- Stack,
                    not lists:member(Module, [erl_eval, erlang, lists]) ],
-    case {missing_function(Reason, Stack), Callers} of
+    case {incompatibility(Reason, Stack), Callers} of
         {none, [{Module, Function} | _]} ->
             iolist_to_binary(io_lib:format("~s in ~s:~s", [cause(Reason), Module, Function]));
         _ -> cause(Reason, Stack)
@@ -56,19 +57,21 @@ describe(_Class, Reason, Stack) ->
 
 
 %% `known_failure.rs` recognizes this wording.
-missing_function(undef, [{Module, Function, Arguments, _} | _]) when is_list(Arguments) ->
+incompatibility({mqctl_unknown_layout, Message}, _Stack) ->
+    Message;
+incompatibility(undef, [{Module, Function, Arguments, _} | _]) when is_list(Arguments) ->
     iolist_to_binary(io_lib:format("this RabbitMQ version lacks the internal function `~w:~w/~b`",
                                    [Module, Function, length(Arguments)]));
-missing_function({exception, Reason, RemoteStack}, _Stack) ->
-    missing_function(Reason, RemoteStack);
-missing_function(_Reason, _Stack) ->
+incompatibility({exception, Reason, RemoteStack}, _Stack) ->
+    incompatibility(Reason, RemoteStack);
+incompatibility(_Reason, _Stack) ->
     none.
 
 
-%% Like `cause/1`, but names a missing function.
+%% Like `cause/1`, but names an incompatibility.
 -spec cause(term(), list()) -> binary().
 cause(Reason, Stack) ->
-    case missing_function(Reason, Stack) of
+    case incompatibility(Reason, Stack) of
         none -> cause(Reason);
         Message -> Message
     end.
@@ -85,14 +88,14 @@ cause(Atom) when is_atom(Atom) -> atom_to_binary(Atom, utf8);
 cause(_Other) -> <<"unknown reason">>.
 
 
-%% Like `catch`, except for a missing function.
+%% Like `catch`, except for an incompatibility.
 -spec tolerate(fun(() -> Value)) -> Value | {'EXIT', term()}.
 tolerate(Work) ->
     try
         Work()
     catch
         Class:Reason:Stack ->
-            missing_function(Reason, Stack) =:= none orelse erlang:raise(Class, Reason, Stack),
+            incompatibility(Reason, Stack) =:= none orelse erlang:raise(Class, Reason, Stack),
             {'EXIT', Reason}
     end.
 
@@ -112,7 +115,7 @@ or_null(Read) ->
     or_else(Read, null).
 
 
-%% Reads a fact that the rest of the result is useful without. If a function is missing, returns the
+%% Reads a fact that the rest of the result is useful without. After an incompatibility, returns the
 %% placeholder and has the result say so. Only works in the call's main process.
 -spec optional(atom(), fun(() -> Value), Placeholder) -> Value | Placeholder.
 optional(Fact, Read, Placeholder) ->
@@ -120,11 +123,42 @@ optional(Fact, Read, Placeholder) ->
         Read()
     catch
         error:Reason:Stack ->
-            case missing_function(Reason, Stack) of
+            case incompatibility(Reason, Stack) of
                 none -> erlang:raise(error, Reason, Stack);
                 Message -> mark_unavailable(Fact, Message)
             end,
             Placeholder
+    end.
+
+
+%% For a record, a table or a file that isn't what mqctl expects. `known_failure.rs` recognizes the
+%% wording.
+-spec unknown_layout(string(), [term()]) -> no_return().
+unknown_layout(Format, Arguments) ->
+    Subject = io_lib:format(Format, Arguments),
+    error({mqctl_unknown_layout,
+           iolist_to_binary(["this RabbitMQ version has an unknown layout for ", Subject])}).
+
+
+%% Like `optional`, for a fact that only an unknown layout may leave out.
+-spec if_known(atom(), fun(() -> Value), Placeholder) -> Value | Placeholder.
+if_known(Fact, Read, Placeholder) ->
+    try
+        Read()
+    catch
+        error:{mqctl_unknown_layout, Message} ->
+            mark_unavailable(Fact, Message),
+            Placeholder
+    end.
+
+
+%% Reports nothing, so the default must already mean "unknown" to whoever gets it.
+-spec if_known(fun(() -> Value), Default) -> Value | Default.
+if_known(Read, Default) ->
+    try
+        Read()
+    catch
+        error:{mqctl_unknown_layout, _} -> Default
     end.
 
 

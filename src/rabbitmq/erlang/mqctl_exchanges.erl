@@ -1,14 +1,21 @@
 %% The cluster's exchanges, grouped by type.
 -module(mqctl_exchanges).
 
--export([by_type/0, broken/0]).
+-export([type/1, by_type/0, broken/0]).
 
 
-%% The name and the type are elements 2 and 3 of the `exchange` record.
+-spec type(tuple()) -> atom().
+type(Exchange) ->
+    [{type, Type}] = rabbit_exchange:info(Exchange, [type]),
+    Type.
+
+
 -spec by_type() -> [{atom(), [tuple()]}].
 by_type() ->
-    Pairs = mqctl_columns:match(rabbit_exchange:list(),
-                                {'$1', [], [{{{element, 3, '$1'}, {element, 2, '$1'}}}]}),
+    All = rabbit_exchange:list(),
+    Facts =
+        lists:zipwith(fun rabbit_exchange:info/2, All, lists:duplicate(length(All), [type, name])),
+    Pairs = mqctl_columns:match(Facts, {[{type, '$1'}, {name, '$2'}], [], [{{'$1', '$2'}}]}),
     sofs:to_external(sofs:relation_to_family(sofs:relation(Pairs))).
 
 

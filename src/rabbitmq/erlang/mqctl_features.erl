@@ -8,12 +8,11 @@
 %% (connections or channels) need.
 -spec read() -> map().
 read() ->
-    %% The name and the dependencies are elements 2 and 6 of the `plugin` record.
     Available = rabbit_plugins:list(rabbit_plugins:plugins_dir()),
     #{
       enabled => rabbit_plugins:read_enabled(rabbit_plugins:enabled_plugins_file()),
       dependencies =>
-          maps:from_list([ {element(2, Plugin), element(6, Plugin)} || Plugin <- Available ]),
+          maps:from_list(mqctl_records:fields(plugin, [name, dependencies], Available)),
       uses => exchanges() ++ parameters() ++ connections()
      }.
 
@@ -22,7 +21,9 @@ read() ->
 %% other may have clients that aren't connected right now.
 -spec plugin_use([atom()]) -> #{atom() => objects | unused | unknown}.
 plugin_use(Plugins) ->
-    WithObjects = lists:append([ maps:get(plugins, Use) || Use <- exchanges() ++ parameters() ]),
+    WithObjects =
+        [ Plugin || {Type, _} <- mqctl_exchanges:by_type(), Plugin <- provider(exchange, Type) ] ++
+        lists:append([ maps:get(plugins, Use) || Use <- parameters() ]),
     ExchangeTypes = [ Plugin
                       || {_, Module} <- rabbit_registry:lookup_all(exchange),
                          Plugin <- plugin_of(Module),
@@ -61,8 +62,8 @@ exchanges() ->
 
 
 publishers(Exchanges) ->
-    Channels = ets:select(channel_exchange_metrics,
-                          [{{{'$1', '$2'}, '_', '_', '_', '_', '_'}, [], [{{'$2', '$1'}}]}]),
+    Columns = #{channel => '$1', exchange => '$2'},
+    Channels = mqctl_metrics:select(channel_exchange_metrics, Columns, [], {{'$2', '$1'}}),
     lists:usort(lists:append(mqctl_columns:lookup(Exchanges, maps:from_list(group(Channels)), []))).
 
 
@@ -80,7 +81,7 @@ parameters() ->
 
 
 connections() ->
-    {Pids, Facts} = lists:unzip(ets:tab2list(connection_created)),
+    {Pids, Facts} = lists:unzip(mqctl_metrics:all_facts(connection_created)),
     Column =
         fun(Key) ->
                 lists:zipwith(fun proplists:get_value/2, lists:duplicate(length(Facts), Key), Facts)

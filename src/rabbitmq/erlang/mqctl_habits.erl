@@ -16,9 +16,16 @@ read() ->
       plugins => mqctl_errors:or_null(
                    fun() -> rabbit_plugins:read_enabled(rabbit_plugins:enabled_plugins_file()) end),
       settings => mqctl_errors:or_null(fun() -> settings() end),
-      uses => from_queues() ++ from_policies() ++ from_consumers() ++ small_frames() ++
-      large_messages() ++ old_addresses()
+      uses => from_queues() ++ from_policies() ++ from_clients()
      }.
+
+
+from_clients() ->
+    Readers = [fun() -> from_consumers() end,
+               fun() -> small_frames() end,
+               fun() -> large_messages() end,
+               fun() -> old_addresses() end],
+    lists:append([ mqctl_errors:if_known(clientHabits, Read, []) || Read <- Readers ]).
 
 
 %% The keys in rabbitmq.conf. Most values are left out because they may be secret.
@@ -132,11 +139,11 @@ from_consumers() ->
              {ok, Queue} <- [rabbit_amqqueue:lookup(Name)],
              mqctl_queues:type(Queue) =/= quorum ],
 
+    Consuming = lists:usort([ Pid || {_, Pid, _, _} <- Consumers ]),
+    Channels = mqctl_metrics:select(channel_created, #{channel => '$1'}, [], '$1'),
     Deadline = erlang:monotonic_time(millisecond) + 3000,
     Prefetches = [ #{habit => globalPrefetch, holder => id(Channel)}
-                   || Channel <- lists:usort([ Pid
-                                               || {_, Pid, _, _} <- Consumers,
-                                                  ets:member(channel_created, Pid) ]),
+                   || Channel <- Consuming -- (Consuming -- Channels),
                       erlang:monotonic_time(millisecond) < Deadline,
                       {_, Count} <- mqctl_channels:ask(Channel, [global_prefetch_count]),
                       is_integer(Count) andalso Count > 0 ],
@@ -145,7 +152,7 @@ from_consumers() ->
 
 small_frames() ->
     [ #{habit => smallFrames, holder => id(Pid)}
-      || {Pid, Facts} <- ets:tab2list(connection_created),
+      || {Pid, Facts} <- mqctl_metrics:all_facts(connection_created),
          proplists:get_value(protocol, Facts) =:= {0, 9, 1},
          Size <- [proplists:get_value(frame_max, Facts)],
          is_integer(Size) andalso Size > 0 andalso Size < 8192 ].
@@ -155,19 +162,9 @@ small_frames() ->
 %% the average over the limit.
 large_messages() ->
     Limit = 16 bsl 20,
-    Queues = [ Name
-               || {Name, Messages} <- ets:select(queue_coarse_metrics,
-                                                 [{{'$1', '_', '_', '$2', '_'},
-                                                   [{'>', '$2', 0}],
-                                                   [{{'$1', '$2'}}]}]),
-                  {_, Facts, _} <- ets:lookup(queue_metrics, Name),
-                  Bytes <- [proplists:get_value(message_bytes, Facts)],
-                  is_integer(Bytes) andalso Bytes > Messages * Limit ],
+    Queues = [ Name || {Name, Bytes} <- mqctl_depths:average_sizes(infinity), Bytes > Limit ],
 
-    Published = sofs:relation(ets:select(channel_exchange_metrics,
-                                         [{{{'$1', '_'}, '$2', '_', '_', '_', '_'},
-                                           [{'>', '$2', 0}],
-                                           [{{'$1', '$2'}}]}])),
+    Published = sofs:relation(mqctl_channels:publishers()),
     Publishers = [ #{habit => largeMessages, holder => id(Channel)}
                    || {Channel, Counts} <- sofs:to_external(sofs:relation_to_family(Published)),
                       has_published(Channel, lists:sum(Counts) * Limit, Limit) ],
@@ -178,30 +175,23 @@ large_messages() ->
 %% counter never resets, but includes other channels. So the channel has to exceed `Recent`, and the
 %% connection `Total`.
 has_published(Channel, Total, Recent) ->
-    Received = [ Bytes
-                 || {_, Facts} <- ets:lookup(channel_created, Channel),
-                    {_, Bytes, _, _, _} <- ets:lookup(connection_coarse_metrics,
-                                                      proplists:get_value(connection, Facts)),
-                    is_integer(Bytes) ],
-    case lists:sum(Received) > Total andalso process_info(Channel, dictionary) of
-        {dictionary, Dictionary} -> proplists:get_value(msg_size_for_gc, Dictionary, 0) > Recent;
-        _ -> false
-    end.
+    Connection = proplists:get_value(connection, mqctl_metrics:facts(channel_created, Channel)),
+    Columns = #{received_bytes => '$1'},
+    Received = mqctl_metrics:lookup(connection_coarse_metrics, [Connection], Columns, '$1'),
+    lists:sum(lists:filter(fun erlang:is_integer/1, Received)) > Total andalso
+    mqctl_client_state:recently_published_bytes(Channel) > Recent.
 
 
-%% RabbitMQ 3 supports only the old AMQP 1.0 address format. 4.0 can't list a session's addresses,
-%% but records whether any client has used an old one.
+%% RabbitMQ 3 supports only the old AMQP 1.0 address format. 4.0 can't list a session's addresses.
 old_addresses() ->
     case rabbit_misc:version() of
         "3." ++ _ ->
             [ #{habit => oldAmqpAddress, holder => id(Pid)}
-              || {Pid, Facts} <- ets:tab2list(connection_created),
+              || {Pid, Facts} <- mqctl_metrics:all_facts(connection_created),
                  lists:member(proplists:get_value(protocol, Facts), [{'AMQP', "1.0"}, {1, 0}]) ];
         "4.0." ++
         _ ->
-            [ #{habit => oldAmqpAddress}
-              || persistent_term:get({rabbit_deprecated_features, amqp_address_v1}, never) =/=
-                 never ];
+            [ #{habit => oldAmqpAddress} || mqctl_client_state:has_used_old_address() ];
         _ ->
             [ #{habit => oldAmqpAddress, holder => id(Connection)}
               || {Session, Connection} <- mqctl_connections:sessions(),

@@ -6,8 +6,7 @@
          is_stopped/0,
          peers/0,
          closed_ports/0,
-         raft_role/1,
-         unknown_queues/0]).
+         raft_role/1]).
 
 
 -spec serving() -> map().
@@ -24,7 +23,7 @@ serving() ->
       closedVhosts => mqctl_errors:optional(closedVhosts, fun() -> closed_vhosts() end, []),
       metadataStore => raft_role(rabbitmq_metadata),
       streamCoordinator => raft_role(rabbit_stream_coordinator),
-      unknownQueues => unknown_queues(),
+      unknownQueues => mqctl_mnesia:unknown_queues(),
       damagedFiles => mqctl_errors:optional(damagedFiles, fun() -> mqctl_files:damaged() end, []),
       otherData => mqctl_errors:optional(otherData, fun() -> mqctl_unused:databases() end, [])
      }.
@@ -118,32 +117,8 @@ port(Port) -> Port.
 %% This broker's role in the named Raft cluster.
 -spec raft_role(atom()) -> leader | follower | down.
 raft_role(Name) ->
-    case is_pid(whereis(Name)) andalso ets:lookup(ra_state, Name) of
+    case is_pid(whereis(Name)) andalso mqctl_raft_members:roles(node(), [Name]) of
         false -> down;
-        [Row] when element(2, Row) =:= leader -> leader;
+        #{Name := leader} -> leader;
         _ -> follower
     end.
-
-
-%% The number of durable queues that a peer serves but this broker's clients can't find. Mnesia
-%% routes with in-memory tables, and never compares them across brokers once they're loaded.
--spec unknown_queues() -> non_neg_integer().
-unknown_queues() ->
-    case mqctl_versions:uses_khepri() =/= true andalso
-         not_in_memory(mnesia:dirty_all_keys(rabbit_durable_queue)) of
-        [_ | _] = Missing ->
-            Replies = erpc:multicall(mnesia:system_info(running_db_nodes),
-                                     mnesia,
-                                     dirty_all_keys,
-                                     [rabbit_queue],
-                                     3000),
-            MissingEverywhere = Missing -- lists:append([ Names || {ok, Names} <- Replies ]),
-            %% A queue may have started in the meantime.
-            length(not_in_memory(Missing -- MissingEverywhere));
-        _ ->
-            0
-    end.
-
-
-not_in_memory(Queues) ->
-    Queues -- mnesia:dirty_all_keys(rabbit_queue).

@@ -2,8 +2,8 @@
 %%
 %% A queue expires its overdue messages the moment it starts, and by default RabbitMQ drops them if
 %% their dead-letter target isn't running yet. The first thing a starting virtual host does is write
-%% the file `.vhost`. If that is a directory, startup fails before it touches a queue, and the
-%% broker boots without the virtual host. `unpack.sh` creates the same marker.
+%% a marker file. If that is a directory, startup fails before it touches a queue, and the broker
+%% boots without the virtual host. `unpack.sh` creates the same marker.
 %%
 %% The input lists each virtual host's `stages`, targets first. A stage consists of quorum `queues`
 %% and `brokers` with classic queues.
@@ -23,8 +23,7 @@ dirs() ->
     CanHold = not (StopsBroker orelse PublishesAtBoot orelse
                    rabbit_definitions:has_configured_definitions_to_load()),
 
-    maps:from_list([ {mqctl_text:from_bytes(Vhost),
-                      list_to_binary(filename:basename(rabbit_vhost:msg_store_dir_path(Vhost)))}
+    maps:from_list([ {mqctl_text:from_bytes(Vhost), mqctl_data_dir:vhost_name(Vhost)}
                      || CanHold, Vhost <- rabbit_vhost:list_names() ]).
 
 
@@ -37,7 +36,7 @@ held() ->
         || Broker <- mqctl_versions:running_members(),
            Dirs <- [call(Broker, lists, map, [fun rabbit_vhost:msg_store_dir_path/1, Vhosts])],
            {Vhost, Dir} <- lists:zip(Vhosts, Dirs),
-           call(Broker, filelib, is_dir, [filename:join(Dir, ".vhost")]) ]).
+           call(Broker, filelib, is_dir, [mqctl_data_dir:vhost_marker(Dir)]) ]).
 
 
 %% Prepares for a shutdown of all brokers by stopping dead-letter sources while their targets are
@@ -72,9 +71,15 @@ set_marker(Vhost, Broker) ->
     ok = call(Broker, filelib, ensure_dir, [filename:join(Marker, "any")]).
 
 
+%% The virtual host's supervisor is linked to its parent, which would otherwise restart it.
 stop_vhost(Vhost, Broker) ->
-    [ call(Broker, supervisor, terminate_child, [rabbit_vhost_sup_sup, element(4, Row)])
-      || Row <- call(Broker, ets, lookup, [rabbit_vhost_sup_sup, Vhost]) ].
+    Children = call(Broker, supervisor, which_children, [rabbit_vhost_sup_sup]),
+    [ call(Broker, supervisor, terminate_child, [rabbit_vhost_sup_sup, Parent])
+      || call(Broker, rabbit_vhost_sup_sup, is_vhost_alive, [Vhost]),
+         {ok, Supervisor} <- [call(Broker, rabbit_vhost_sup_sup, get_vhost_sup, [Vhost])],
+         {links, Links} <- [call(Broker, erlang, process_info, [Supervisor, links])],
+         Parent <- Links,
+         lists:keymember(Parent, 2, Children) ].
 
 
 %% Starts every held virtual host, whether or not the input has stages for it. `brokers` is ordered
@@ -176,7 +181,7 @@ start_vhost(Vhost, Broker) ->
 
 
 marker(Vhost, Broker) ->
-    filename:join(call(Broker, rabbit_vhost, msg_store_dir_path, [Vhost]), ".vhost").
+    mqctl_data_dir:vhost_marker(call(Broker, rabbit_vhost, msg_store_dir_path, [Vhost])).
 
 
 quorum_queues(Vhost) ->

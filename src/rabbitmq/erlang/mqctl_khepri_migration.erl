@@ -86,7 +86,7 @@ load_mnesia(_Input) ->
 %% The flag also changes while a new broker joins a cluster that has long been on Khepri.
 is_on_mnesia() ->
     not lists:member(khepri_db, rabbit_feature_flags:read_enabled_feature_flags_list()) andalso
-    ets:whereis(rabbit_vhost) =/= undefined.
+    mqctl_mnesia:has_rabbit_tables().
 
 
 is_idle() ->

@@ -7,9 +7,7 @@
 %% Leaves out listeners that are suspended, or that aren't bound to one of the pod's addresses.
 -spec open() -> [map()].
 open() ->
-    Protocols =
-        [ {Port, Protocol}
-          || {listener, _, Protocol, _, _, Port, _} <- rabbit_networking:node_listeners(node()) ],
+    Protocols = mqctl_records:listeners(),
     {ok, Interfaces} = inet:getifaddrs(),
     Addresses =
         lists:sort([ Address

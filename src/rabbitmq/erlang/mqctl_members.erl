@@ -210,7 +210,7 @@ forget(#{<<"broker">> := Name}) ->
     %% The connection to a powered-off node takes a minute to time out.
     erlang:disconnect_node(Broker),
     record_sizes(),
-    mqctl_versions:uses_khepri() =:= true orelse keep_streams_led_by(Broker),
+    mqctl_versions:uses_khepri() =:= true orelse mqctl_mnesia:keep_streams_led_by(Broker),
     IsMember = fun() -> lists:member(Broker, mqctl_versions:members()) end,
     Result = IsMember() andalso
         mqctl_errors:tolerate(fun() -> mqctl_versions:forget(Broker, node()) end),
@@ -288,20 +288,6 @@ on_sizes_file(Broker, Function, Arguments) ->
                              5000)
            end,
     mqctl_errors:tolerate(Call).
-
-
-%% RabbitMQ 3.10 deletes a stream along with its recorded leader's broker, even while the other
-%% members are electing a new leader. Point the record at a process on this broker until the
-%% coordinator writes the election result.
-keep_streams_led_by(Broker) ->
-    Redirect = fun(Name) ->
-                       [ mnesia:write(rabbit_durable_queue, amqqueue:set_pid(Stream, self()), write)
-                         || Stream <- mnesia:read(rabbit_durable_queue, Name, write),
-                            mqctl_errors:tolerate(fun() -> amqqueue:qnode(Stream) end) =:= Broker,
-                            mqctl_versions:member_brokers(Stream) =/= [Broker] ]
-               end,
-    [ {atomic, _} = mnesia:sync_transaction(Redirect, [amqqueue:get_name(Queue)])
-      || Queue <- mqctl_versions:durable_queues(), mqctl_queues:type(Queue) =:= stream ].
 
 
 %% Makes a broker that started alone join `peer`'s cluster. Peer discovery won't do that if the new
@@ -387,7 +373,7 @@ queues_held_here(Peer, Lost) ->
              || Vhost <- ask(Peer, rabbit_vhost, list_names, []),
                 Queue <- ask(Peer, rabbit_amqqueue, list_down, [Vhost]) ],
     [ Queue
-      || Queue <- lists:ukeysort(2, Down ++ ask(Peer, rabbit_amqqueue, list, [])),
+      || Queue <- mqctl_queues:by_name(Down ++ ask(Peer, rabbit_amqqueue, list, [])),
          is_held_here(Queue, Lost) ].
 
 

@@ -92,6 +92,7 @@ peek(#{
        <<"bodyBytes">> := BodyBytes,
        <<"headerBytes">> := HeaderBytes
       }) ->
+    mqctl_message:require_known(),
     Queue = lookup(Names),
     Describe = fun(Message) -> mqctl_message:describe(Message, BodyBytes, HeaderBytes) end,
 

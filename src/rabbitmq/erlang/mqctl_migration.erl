@@ -12,19 +12,19 @@
          percent_encode/1]).
 
 
-%% What a cluster contains. `clients` is `null` if a broker didn't respond.
+%% What a cluster contains. `clients` is `null` if a broker couldn't list them.
 -spec inventory(map()) -> map().
 inventory(#{<<"user">> := User, <<"prefix">> := Prefix}) ->
     #{queues := Queues} = mqctl_queues:report(all, true),
     {Own, Foreign} = shovels(Prefix),
     Transient = [ mqctl_queues:counts(Queue) || Queue <- mqctl_queues:all(), not can_move(Queue) ],
+    Clients = fun() -> mqctl_clients:addresses(<<"Shovel ", Prefix/binary>>) end,
     #{
       version => list_to_binary(rabbit_misc:version()),
       queues => [ Queue
                   || #{durable := true, name := Name} = Queue <- Queues, not is_reserved(Name) ],
       transientMessages => lists:sum([ Ready || #{ready := Ready} <- Transient ]),
-      clients =>
-          mqctl_errors:or_null(fun() -> mqctl_clients:addresses(<<"Shovel ", Prefix/binary>>) end),
+      clients => mqctl_errors:if_known(fun() -> mqctl_errors:or_null(Clients) end, null),
       plugins => rabbit_plugins:active(),
       hasMigrationUser => exists(User),
       shovels => [ #{vhost => mqctl_text:from_bytes(Vhost), name => mqctl_text:from_bytes(Name)}

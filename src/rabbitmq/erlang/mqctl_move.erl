@@ -11,6 +11,7 @@
 %% `memoryBaseline` to the next call.
 -spec move(map()) -> map().
 move(#{<<"queue">> := Names, <<"to">> := To, <<"limit">> := Limit} = Input) ->
+    mqctl_message:require_known(),
     Destination =
         case To of
             null ->

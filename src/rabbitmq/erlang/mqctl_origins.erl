@@ -18,6 +18,7 @@
 %% without delivering them.
 -spec list(map()) -> map().
 list(#{<<"queue">> := Names, <<"limit">> := Limit}) ->
+    mqctl_message:require_known(),
     Source = mqctl_messages:lookup(Names),
 
     %% One search covers the arguments and the policies, and is much faster than reading the
@@ -115,8 +116,8 @@ routes([], _Alternates, Routes) ->
 routes([Destination | Rest], Alternates, Routes) when is_map_key(Destination, Routes) ->
     routes(Rest, Alternates, Routes);
 routes([Destination | Rest], Alternates, Routes) ->
-    Bound = [ {From, element(3, Exchange), Pattern}
-              || {binding, From, Pattern, _, _} <- rabbit_binding:list_for_destination(Destination),
+    Bound = [ {From, mqctl_exchanges:type(Exchange), Pattern}
+              || {From, Pattern, _, _} <- mqctl_bindings:to(Destination),
                  {ok, Exchange} <- [rabbit_exchange:lookup(From)] ],
     Incoming = Bound ++
         [ {From, fanout, <<>>} || {From, Alternate} <- Alternates, Alternate =:= Destination ],
@@ -128,10 +129,11 @@ routes([Destination | Rest], Alternates, Routes) ->
 %% Pairs each exchange with its alternate exchange, if it has one.
 alternates(Vhost) ->
     Setting = <<"alternate-exchange">>,
-    [ {element(2, Exchange), rabbit_misc:r(Vhost, exchange, Alternate)}
+    [ {Name, rabbit_misc:r(Vhost, exchange, Alternate)}
       || Exchange <- rabbit_exchange:list(Vhost),
          Alternate <- [rabbit_policy:get_arg(Setting, Setting, Exchange)],
-         is_binary(Alternate) ].
+         is_binary(Alternate),
+         {name, Name} <- rabbit_exchange:info(Exchange, [name]) ].
 
 
 %% Other exchange types don't route by comparing the key.

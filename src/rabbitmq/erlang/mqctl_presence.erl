@@ -8,19 +8,17 @@
 -spec read() -> map().
 read() ->
     Now = os:system_time(millisecond),
-    Published =
-        ets:select(channel_exchange_metrics,
-                   [{{{'$1', '_'}, '$2', '_', '_', '_', '_'}, [{'>', '$2', 0}], [{{'$1', '$2'}}]}]),
     Consumed =
         lists:usort(
           [ Queue
             || {Queue, _Channel, _Prefetch, _Arguments} <- mqctl_channels:local_consumers() ]),
     #{
-      connectedFor => maps:from_list([ {id(Pid), seconds_since(connected_at, Facts, Now)}
-                                       || {Pid, Facts} <- ets:tab2list(connection_created) ]),
+      connectedFor =>
+          maps:from_list([ {id(Pid), seconds_since(connected_at, Facts, Now)}
+                           || {Pid, Facts} <- mqctl_metrics:all_facts(connection_created) ]),
       publishers =>
           [ #{channel => id(Channel), messages => Count, idleFor => idle_for(Channel, Now)}
-            || {Channel, Count} <- Published ],
+            || {Channel, Count} <- mqctl_channels:publishers() ],
       temporaryQueues =>
           mqctl_text:resource_names([ Queue || Queue <- Consumed, is_temporary(Queue) ]),
       nonDurableQueues =>
@@ -30,9 +28,7 @@ read() ->
 
 %% A channel records the time when it starts hibernating.
 idle_for(Channel, Now) ->
-    seconds_since(idle_since,
-                  lists:append([ Facts || {_, Facts} <- ets:lookup(channel_metrics, Channel) ]),
-                  Now).
+    seconds_since(idle_since, mqctl_metrics:facts(channel_metrics, Channel), Now).
 
 
 seconds_since(Key, Facts, Now) ->

@@ -7,6 +7,7 @@
 -export([list/1,
          report/2, report/3,
          all/0, all/1,
+         by_name/1,
          shared/0, shared/1,
          streams/0,
          type/1,
@@ -49,7 +50,7 @@ report(Selection, WithCounts, Queues) ->
 
     Connected = [ Broker || Broker <- Brokers, lists:member(Broker, [node() | nodes()]) ],
     Replies = lists:zip(Connected, erpc:multicall(Connected, rabbit, is_running, [], 3000)),
-    Pids = lists:filter(fun erlang:is_pid/1, lists:map(fun amqqueue:get_pid/1, Queues)),
+    Pids = lists:map(fun amqqueue:get_pid/1, Queues),
     Processes = processes_of([ Broker || {Broker, {ok, true}} <- Replies ], Pids, Vhosts),
 
     Selected = [ {Queue, Members}
@@ -104,7 +105,7 @@ dependents(Queues) ->
 %% The role of each member of one queue.
 -spec roles(queue()) -> [{node(), leader | follower | joining | down}].
 roles(Queue) ->
-    Pids = [ Pid || Pid <- [amqqueue:get_pid(Queue)], is_pid(Pid) ],
+    Pids = [amqqueue:get_pid(Queue)],
     {_Size, Roles} = member_states(type(Queue), Queue, processes_of([node() | nodes()], Pids, [])),
     Roles.
 
@@ -134,14 +135,13 @@ processes_of(Brokers, Pids, Vhosts) ->
 
 
 processes_on(Broker, Pids, Vhosts) ->
-    Registered = set(ask(Broker, erlang, registered, [])),
-    RaftStates = [ {element(1, Row), tl(tuple_to_list(Row))}
-                   || Row <- ask(Broker, ets, tab2list, [ra_state]),
-                      is_map_key(element(1, Row), Registered) ],
-    Local = mqctl_columns:match(Pids, {'$1', [{'=:=', {node, '$1'}, {const, Broker}}], ['$1']}),
+    %% A quorum queue has a name and a broker in place of a pid.
+    Servers = mqctl_columns:match(Pids, {{'$1', '_'}, [], ['$1']}),
+    Local = mqctl_columns:match(
+              Pids, {'$1', [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Broker}}], ['$1']}),
     #{
-      raft => maps:from_list(RaftStates),
-      has_raft => is_map_key(ra_log_wal, Registered),
+      raft => mqctl_raft_members:roles(Broker, Servers),
+      has_raft => is_pid(ask(Broker, erlang, whereis, [ra_log_wal])),
       alive => set(ask(Broker, lists, filter, [fun erlang:is_process_alive/1, Local])),
       streams => mqctl_versions:stream_counters(Broker),
       vhosts => ask(Broker, lists, filter, [fun rabbit_vhost_sup_sup:is_vhost_alive/1, Vhosts])
@@ -173,11 +173,7 @@ member_states(Type, Queue, Processes) ->
 role(quorum, Queue, Processes) ->
     {Server, _} = amqqueue:get_pid(Queue),
     case Processes of
-        #{raft := #{Server := [leader | _]}} -> leader;
-        #{
-          raft := #{Server := [_, Membership]}
-         } when Membership =:= promotable; Membership =:= non_voter -> joining;
-        #{raft := #{Server := _}} -> follower;
+        #{raft := #{Server := Role}} -> Role;
         _ -> down
     end;
 role(stream, Queue, Processes) ->
@@ -239,7 +235,7 @@ describe(Queue, {Size, Roles}, WithCounts) ->
 
 
 %% Classic queues that are on stopped brokers or failed to recover may have only a durable record.
-%% Khepri has one table for both. Element 2 of a queue is its name.
+%% Khepri has one table for both.
 -spec all() -> [queue()].
 all() ->
     all(mqctl_versions:queues()).
@@ -248,9 +244,15 @@ all() ->
 -spec all([queue()]) -> [queue()].
 all(Listed) ->
     case mqctl_versions:uses_khepri() of
-        true -> lists:keysort(2, Listed);
-        _ -> lists:ukeysort(2, Listed ++ mqctl_versions:durable_queues())
+        true -> by_name(Listed);
+        _ -> by_name(Listed ++ mqctl_versions:durable_queues())
     end.
+
+
+%% Sorts the queues, and keeps the first record of each.
+-spec by_name([queue()]) -> [queue()].
+by_name([]) -> [];
+by_name([First | _] = Queues) -> lists:ukeysort(mqctl_records:queue_name_position(First), Queues).
 
 
 %% Runs work that reads all queues and keeps few of them, in a heap that is large enough from the
@@ -259,14 +261,9 @@ all(Listed) ->
 %% size.
 -spec with_room_for_all(fun(() -> Result)) -> Result.
 with_room_for_all(Work) ->
-    %% This is only an estimate, so it doesn't matter if a version has neither table.
-    Count = lists:max([0 | [ Size
-                             || Table <- [rabbit_khepri_queue, rabbit_queue],
-                                Size <- [ets:info(Table, size)],
-                                is_integer(Size) ]]),
 
     %% A record takes about 65 words. The rest is for the lists that are derived from it.
-    Words = 300 * Count,
+    Words = 300 * mqctl_metrics:estimate_queues(),
 
     %% Unused room counts against the call's memory limit, which is half of the cap. Reserve at most
     %% half of that limit.
@@ -394,14 +391,17 @@ counts(stream, Queue) ->
     {Messages, 0, Consumers}.
 
 
+%% The query fails while the queue still has the state of an older release.
 unacknowledged(Queue) ->
     {_, Broker} = Server = amqqueue:get_pid(Queue),
-    case mqctl_errors:tolerate(
-           fun() -> ra:leader_query(Server, fun rabbit_fifo:query_messages_checked_out/1) end) of
+    Query = {rabbit_fifo, query_messages_checked_out, []},
+    case mqctl_errors:tolerate(fun() -> ra:leader_query(Server, Query) end) of
         {ok, {_, Count}, _} -> Count;
         _ ->
-            [{_, _, Recent, _, _}] =
-                ask(Broker, ets, lookup, [queue_coarse_metrics, amqqueue:get_name(Queue)]),
+            Columns = #{queue => amqqueue:get_name(Queue), unacked => '$1'},
+            Read =
+                fun() -> mqctl_metrics:select(Broker, queue_coarse_metrics, Columns, [], '$1') end,
+            [Recent] = mqctl_errors:if_known(Read, []),
             Recent
     end.
 

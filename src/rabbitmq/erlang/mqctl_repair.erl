@@ -40,7 +40,7 @@ repair(start_khepri, _Wanted, _Job) ->
       node(),
       fun() -> mqctl_health:raft_role(rabbitmq_metadata) =/= down orelse restart_broker() end);
 repair(reload_mnesia, _Wanted, _Job) ->
-    attempt(node(), fun() -> mqctl_health:unknown_queues() =:= 0 orelse restart_broker() end);
+    attempt(node(), fun() -> mqctl_mnesia:unknown_queues() =:= 0 orelse restart_broker() end);
 repair(start_coordinator, _Wanted, _Job) ->
     attempt(node(), fun() -> mqctl_members:restore_stream_coordinator() end);
 repair(restart_broker, _Wanted, _Job) ->
@@ -84,7 +84,7 @@ start_vhost(Vhost) ->
     Dir = rabbit_vhost:msg_store_dir_path(Vhost),
     mqctl_files:make_accessible(Dir),
     %% An abandoned restore can leave the `mqctl_holds` marker behind.
-    file:del_dir(filename:join(Dir, ".vhost")),
+    file:del_dir(mqctl_data_dir:vhost_marker(Dir)),
     case rabbit_vhost_sup_sup:start_vhost(Vhost) of
         {ok, _} -> ok;
         {error, {already_started, _}} -> ok;
@@ -93,7 +93,7 @@ start_vhost(Vhost) ->
 
 
 repair_queue(start, classic, Queue, _Job) ->
-    mqctl_files:make_accessible(mqctl_files:classic_dir(Queue)),
+    mqctl_files:make_accessible(mqctl_data_dir:classic_dir(Queue)),
     is_alive(Queue) orelse start_classic_queue(Queue);
 repair_queue(start, quorum, Queue, Job) ->
     [ mqctl_files:make_accessible(Dir) || Dir <- mqctl_files:quorum_dirs(Queue) ],
@@ -127,7 +127,7 @@ repair_queue(empty, stream, Queue, Job) ->
     mqctl_errors:fail("the stream coordinator is not running"),
     eventually(fun() -> is_alive(Queue) end, Job) orelse
     mqctl_streams:while_stopped(Queue,
-                                fun() -> mqctl_files:set_aside(mqctl_files:stream_dir(Queue)) end);
+                                fun() -> mqctl_files:set_aside(mqctl_stream_files:dir(Queue)) end);
 repair_queue(elect, quorum, Queue, Job) ->
     ra:trigger_election(server(Queue, Job));
 repair_queue(elect, stream, Queue, Job) ->
@@ -180,7 +180,7 @@ empty_vhost(Vhost) ->
 
 
 empty_classic_queue(Queue) ->
-    mqctl_files:set_aside(mqctl_files:classic_dir(Queue)),
+    mqctl_files:set_aside(mqctl_data_dir:classic_dir(Queue)),
     start_classic_queue(Queue).
 
 
@@ -196,7 +196,7 @@ empty_quorum_queue(Queue, Job) ->
 
 %% A member with peers is replaced. A sole member keeps whatever is intact.
 repair_stream(Stream, Job) ->
-    Files = [ File || {File, _Fault} <- mqctl_files:damaged_in_stream(Stream) ],
+    {Files, _Faults} = lists:unzip(mqctl_stream_files:damaged(mqctl_stream_files:dir(Stream))),
     case mqctl_queues:members(Stream) of
         _ when Files =:= [] ->
             ok;
@@ -212,9 +212,9 @@ repair_stream(Stream, Job) ->
 
 %% After a crash, the store rescans its files, and the queues drop any messages that it didn't find.
 repair_store(Vhost) ->
-    [ mqctl_files:make_accessible(File)
-      || {File, forbidden} <- mqctl_files:damaged_in_store(Vhost) ],
-    Files = [ File || {File, damaged} <- mqctl_files:damaged_in_store(Vhost) ],
+    Check = fun() -> mqctl_message_store:damaged(Vhost, mqctl_message_store:tables()) end,
+    [ mqctl_files:make_accessible(File) || {File, forbidden} <- Check() ],
+    Files = [ File || {File, damaged} <- Check() ],
     [ mqctl_files:keep_copy(File) || File <- Files, filelib:is_file(File) ],
 
     Store = fun() -> rabbit_vhost_msg_store:vhost_store_pid(Vhost, msg_store_persistent) end,

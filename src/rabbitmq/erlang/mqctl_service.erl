@@ -45,11 +45,13 @@ about_clients(Listeners, #{<<"clients">> := Clients}) ->
      };
 about_clients(Listeners, _Input) ->
     %% If the prediction is already wrong for a connected client, it would prove nothing later.
-    Connected = mqctl_admission:connected(),
+    Connected = mqctl_errors:if_known(clients, fun() -> mqctl_admission:connected() end, []),
     {Unpredictable, _} = lists:unzip(mqctl_admission:refused(Connected, Listeners)),
+
+    Demand = fun() -> mqctl_errors:or_else(fun() -> mqctl_demand:read() end, #{}) end,
     #{
       clients => Connected -- Unpredictable,
-      demand => mqctl_errors:or_else(fun() -> mqctl_demand:read() end, #{})
+      demand => mqctl_errors:if_known(demand, Demand, #{})
      }.
 
 

@@ -8,9 +8,7 @@
 listeners() ->
     %% RabbitMQ's table has the protocols, but can lose rows in a partition. So the ports come from
     %% Ranch.
-    Protocols =
-        [ {Port, Protocol}
-          || {listener, _, Protocol, _, _, Port, _} <- rabbit_networking:node_listeners(node()) ],
+    Protocols = mqctl_records:listeners(),
     Open = [ mqctl_errors:or_null(fun() -> ranch:get_port(Listener) end)
              || {Listener, _} <- ranch_server:get_listener_sups() ],
     Ports = lists:usort(Open ++ [ Port || {Port, clustering} <- Protocols ]),

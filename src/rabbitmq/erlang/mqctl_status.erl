@@ -85,9 +85,7 @@ fact(watermark, _) ->
     integer(vm_memory_monitor:get_memory_limit());
 fact(wal, _) ->
     {Dir, Limit} = mqctl_versions:write_ahead_log(),
-    Sizes = [ filelib:file_size(filename:join(Dir, File))
-              || File <- filelib:wildcard("*.wal", Dir) ],
-    #{bytes => lists:sum(Sizes), limit => Limit};
+    #{bytes => mqctl_raft_members:log_bytes(Dir), limit => Limit};
 fact(dataId, _) ->
     mqctl_data_id:read();
 fact(fenced, _) ->
@@ -136,9 +134,9 @@ fact(differingSettings, #{<<"conf">> := Conf, <<"advanced">> := Advanced}) ->
     mqctl_settings:differing(Conf, Advanced);
 fact(largest, #{<<"largest">> := Count}) ->
     Messages = {'+', '$3', '$4'},
-    Pattern = {{resource, '$1', queue, '$2'}, '$3', '$4', '_', '_'},
-    Sizes = ets:select(queue_coarse_metrics,
-                       [{Pattern, [{'>', Messages, 0}], [{{Messages, '$1', '$2'}}]}]),
+    Columns = #{queue => {resource, '$1', queue, '$2'}, ready => '$3', unacked => '$4'},
+    Sizes = mqctl_metrics:select(
+              queue_coarse_metrics, Columns, [{'>', Messages, 0}], {{Messages, '$1', '$2'}}),
     [ #{
         vhost => mqctl_text:from_bytes(Vhost),
         name => mqctl_text:from_bytes(Name),
@@ -197,8 +195,9 @@ totals(All) when is_list(All) ->
                                   [{'=/=', '$1', stopped}]),
     Types = lists:map(fun amqqueue:get_type/1, Queues),
     WithMetrics = [rabbit_classic_queue, rabbit_quorum_queue, rabbit_stream_queue],
-    Metrics = ets:select(queue_coarse_metrics,
-                         [{{'_', '$1', '$2', '_', '_'}, [], [{{'$1', '$2'}}]}]),
+    Columns = #{ready => '$1', unacked => '$2'},
+    Read = fun() -> mqctl_metrics:select(queue_coarse_metrics, Columns, [], {{'$1', '$2'}}) end,
+    Metrics = mqctl_errors:if_known(queueStatistics, Read, []),
     {Ready, Unacked} = lists:unzip(Metrics),
 
     %% A quorum queue has a name and a broker in place of a pid, and a new stream has neither.

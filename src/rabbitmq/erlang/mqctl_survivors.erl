@@ -31,34 +31,17 @@ unblock(_UsesKhepri, Survivors, Lost) ->
     case {rabbit:is_running(), is_stopped(node()), mnesia:system_info(is_running)} of
         {false, true, _} when HasMirrors ->
             ok = mnesia:start(),
-            mqctl_errors:tolerate(fun() -> promote_mirrors(Survivors, Lost) end),
+            mqctl_errors:tolerate(fun() -> mqctl_mnesia:promote_mirrors(Survivors, Lost) end),
             stopped = mnesia:stop(),
             resume(node());
         {false, false, yes} ->
             HasMirrors andalso
-            mnesia:wait_for_tables([rabbit_user], 0) =/= ok andalso
-            promote_mirrors(Survivors, Lost),
+            not mqctl_mnesia:has_loaded_tables() andalso
+            mqctl_mnesia:promote_mirrors(Survivors, Lost),
             rabbit_table:force_load();
         _ ->
             resume(node())
     end.
-
-
-%% A booting broker deletes its mirrors' messages unless it's recorded as their leader. The boot
-%% keeps waiting for the other tables in the meantime. A mirror that stopped cleanly is no longer
-%% listed as recoverable, although it still has its files, so this broker is always a candidate.
-%% Source: RabbitMQ 3 documentation, Classic Queue Mirroring, "Loss of a Leader While All Mirrors
-%% are Stopped".
-promote_mirrors(Survivors, Lost) ->
-    yes = mnesia:force_load_table(rabbit_durable_queue),
-    [ mnesia:dirty_write(rabbit_durable_queue,
-                         amqqueue:set_pid(Queue, rabbit_misc:node_to_fake_pid(Mirror)))
-      || Queue <- ets:tab2list(rabbit_durable_queue),
-         mqctl_queues:type(Queue) =:= classic,
-         lists:member(amqqueue:qnode(Queue), Lost),
-         [Mirror | _] <- [[ Broker
-                            || Broker <- amqqueue:get_recoverable_slaves(Queue) ++ [node()],
-                               lists:member(Broker, Survivors) ]] ].
 
 
 %% Each queue that should outlive its clients, with the brokers that have a copy. Unlike a full
@@ -212,8 +195,9 @@ redeclare(Queue, Bindings, Lost) ->
                   amqqueue:get_name(Queue), true, false, Arguments, none, <<"mqctl">>),
 
     %% The binding to the default exchange is implicit.
+    Described = mqctl_bindings:describe(Bindings),
     [ rabbit_binding:add(Binding, <<"mqctl">>)
-      || {binding, {resource, _, exchange, Source}, _, _, _} = Binding <- Bindings,
+      || {Binding, {{resource, _, _, Source}, _, _, _}} <- lists:zip(Bindings, Described),
          Source =/= <<>> ].
 
 

@@ -57,7 +57,7 @@ sample(#{<<"milliseconds">> := Milliseconds, <<"queues">> := Selection, <<"parts
 read(Queues) ->
     Time = erlang:monotonic_time(millisecond),
     Counters = mqctl_errors:optional(counters, fun() -> mqctl_counters:read() end, #{}),
-    Channels = mqctl_channels:counters(),
+    Channels = mqctl_errors:if_known(flows, fun() -> mqctl_channels:counters() end, #{}),
     #{
       time => Time,
       counters => Counters,
@@ -68,7 +68,8 @@ read(Queues) ->
 
 %% If a broker has seen no messages and no connection churn, there are no rates to wait for.
 is_unused(#{counters := Counters, depths := Depths}) ->
-    lists:sum(maps:values(Counters)) =:= ets:info(connection_created, size) andalso
+    Count = fun() -> mqctl_metrics:count(node(), connection_created) end,
+    lists:sum(maps:values(Counters)) =:= mqctl_errors:if_known(Count, unknown) andalso
     mqctl_depths:are_empty(Depths).
 
 

@@ -43,7 +43,7 @@ search(_Dirs, 0) ->
     [];
 search(Dirs, Depth) ->
     Children = lists:append([ subdirectories(Dir) || Dir <- lists:sublist(Dirs, 20) ]),
-    Databases = [ Dir || Dir <- Children, filelib:is_dir(filename:join(Dir, "msg_stores")) ],
+    Databases = [ Dir || Dir <- Children, filelib:is_dir(mqctl_data_dir:stores(Dir)) ],
     Databases ++ search(Children -- Databases, Depth - 1).
 
 
@@ -87,16 +87,14 @@ quorum_queues() ->
 
 
 unclaimed_members() ->
-    Base = mqctl_versions:quorum_dir(),
-    {ok, Names} = file:list_dir(Base),
+    Dirs = mqctl_raft_members:dirs(node()),
+    ByName = maps:from_list(lists:zip(lists:map(fun filename:basename/1, Dirs), Dirs)),
 
     Pids = lists:map(fun amqqueue:get_pid/1, mqctl_versions:durable_queues(rabbit_quorum_queue)),
     Ids = mqctl_versions:member_ids(mqctl_columns:match(Pids, {{'$1', '_'}, [], ['$1']})),
     Claimed = lists:map(fun erlang:binary_to_list/1, lists:filter(fun erlang:is_binary/1, Ids)),
     [ Dir
-      || Name <- lists:sort(Names -- Claimed),
-         Dir <- [filename:join(Base, Name)],
-         filelib:is_file(filename:join(Dir, "config")),
+      || Dir <- lists:sort(maps:values(maps:without(Claimed, ByName))),
          not filelib:is_file(filename:join(Dir, "mqctl-ignored")) ].
 
 
@@ -105,9 +103,8 @@ describe_member(Dir) ->
         queue => hd(mqctl_text:resource_names([Resource])),
         path => mqctl_text:from_bytes(unicode:characters_to_binary(Dir)),
         bytes => mqctl_files:dir_size(Dir),
-        members => length(Members),
-        created => maps:get(created, Machine, 0)
+        members => Members,
+        created => Created
        }
-      || {ok, [Config]} <- [file:consult(filename:join(Dir, "config"))],
-         #{machine := {module, _, Machine}, initial_members := Members} <- [Config],
-         #{queue_resource := Resource} <- [Machine] ].
+      || Member <- mqctl_raft_members:describe(Dir),
+         #{queue := Resource, members := Members, created := Created} <- [Member] ].

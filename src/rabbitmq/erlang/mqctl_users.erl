@@ -11,7 +11,7 @@ read(Input) ->
     #{
       problem => first_problem(Users),
       vhosts => rabbit_vhost:list_names(),
-      connections => mqctl_clients:list(#{}),
+      connections => mqctl_errors:if_known(fun() -> mqctl_clients:list(#{}) end, null),
       existing => [ #{
                       name => Name,
                       tags => tags(Name),

@@ -4,7 +4,9 @@
 %% Any other fallback must check the version, or it would hide a later removal.
 -module(mqctl_versions).
 
--export([members/0,
+-export([since/4,
+         series/1,
+         members/0,
          members_known_to/1,
          running_members/0,
          uses_khepri/0,
@@ -29,18 +31,18 @@
          global_counters/1,
          stream_counters/1]).
 -export([write_ahead_log/0,
-         quorum_dir/0,
+         quorum_dir/1,
          member_ids/1,
          member_dirs/1,
          restart_member/1,
          force_delete_member/1,
          recover_member/1,
          add_user/4,
-         pending_acks/1,
          transfer_stream/2]).
 
 
 %% Returns `New()`, or `Old()` if the broker lacks a function because it predates this series.
+-spec since({integer(), integer()}, node(), fun(() -> Value), fun(() -> Value)) -> Value.
 since(Series, Broker, New, Old) ->
     try
         New()
@@ -51,6 +53,7 @@ since(Series, Broker, New, Old) ->
     end.
 
 
+-spec series(node()) -> {integer(), integer()}.
 series(Broker) ->
     {ok, [Major, Minor], _Rest} =
         io_lib:fread("~d.~d", erpc:call(Broker, rabbit_misc, version, [], 3000)),
@@ -143,14 +146,15 @@ durable_queues() ->
     since({3, 12},
           node(),
           fun rabbit_db_queue:get_all_durable/0,
-          fun() -> ets:tab2list(rabbit_durable_queue) end).
+          fun() -> mqctl_mnesia:durable_queues() end).
 
 
 -spec durable_queues(module()) -> [tuple()].
 durable_queues(Type) ->
-    FromMnesia =
-        fun() -> ets:match_object(rabbit_durable_queue, amqqueue:pattern_match_on_type(Type)) end,
-    since({3, 12}, node(), fun() -> rabbit_db_queue:get_all_durable_by_type(Type) end, FromMnesia).
+    since({3, 12},
+          node(),
+          fun() -> rabbit_db_queue:get_all_durable_by_type(Type) end,
+          fun() -> mqctl_mnesia:durable_queues(Type) end).
 
 
 %% The brokers listed in the record of a quorum queue or stream.
@@ -315,17 +319,14 @@ global_counters(Broker) ->
 %% RabbitMQ 3.8 counts only per channel, and forgets a channel soon after it closes.
 channel_totals(Broker) ->
     Sum = fun(Table, Column) ->
-                  lists:sum(erpc:call(Broker,
-                                      ets,
-                                      select,
-                                      [Table, [{'_', [], [{element, Column, '$_'}]}]],
-                                      2000))
+                  lists:sum(mqctl_metrics:select(Broker, Table, #{Column => '$1'}, [], '$1'))
           end,
+    Deliveries = [got, got_without_ack, delivered, delivered_without_ack],
     Totals = #{
-               messages_received_total => Sum(channel_exchange_metrics, 2),
-               messages_unroutable_dropped_total => Sum(channel_exchange_metrics, 5),
+               messages_received_total => Sum(channel_exchange_metrics, published),
+               messages_unroutable_dropped_total => Sum(channel_exchange_metrics, dropped),
                messages_delivered_total =>
-                   lists:sum([ Sum(channel_queue_metrics, Column) || Column <- [2, 3, 4, 5] ])
+                   lists:sum([ Sum(channel_queue_metrics, Column) || Column <- Deliveries ])
               },
     #{[{protocol, amqp091}] => Totals}.
 
@@ -355,11 +356,11 @@ write_ahead_log() ->
     end.
 
 
--spec quorum_dir() -> file:filename().
-quorum_dir() ->
+-spec quorum_dir(node()) -> file:filename().
+quorum_dir(Broker) ->
     case has_raft_systems() of
-        true -> map_get(data_dir, ra_system:fetch(quorum_queues));
-        false -> ra_env:data_dir()
+        true -> map_get(data_dir, erpc:call(Broker, ra_system, fetch, [quorum_queues], 5000));
+        false -> erpc:call(Broker, ra_env, data_dir, [], 5000)
     end.
 
 
@@ -419,17 +420,3 @@ add_user(Name, Password, By, Tags) ->
             ok = rabbit_auth_backend_internal:add_user(Name, Password, By),
             rabbit_auth_backend_internal:set_tags(Name, Tags, By)
     end.
-
-
-%% A channel in RabbitMQ 3.8 has no record for a delivery, and knows only its queue's process.
--spec pending_acks([tuple()]) -> [tuple()].
-pending_acks([{_, _, _, {_, _}} | _] = Deliveries) ->
-    Queues = queues(),
-    Names = maps:from_list(lists:zip(lists:map(fun amqqueue:get_pid/1, Queues),
-                                     lists:map(fun amqqueue:get_name/1, Queues))),
-    Record = {{pending_ack, '$1', '$2', '$3', {map_get, '$4', {const, Names}}, '$5'}},
-    mqctl_columns:match(
-      Deliveries,
-      {{'$1', '$2', '$3', {'$4', '$5'}}, [{is_map_key, '$4', {const, Names}}], [Record]});
-pending_acks(Deliveries) ->
-    Deliveries.

@@ -182,7 +182,7 @@ impl Traffic {
             if queue.is_stream()
                 && let Some(bytes) = queue.disk_bytes
             {
-                queue.size.bytes = bytes;
+                queue.size.get_or_insert_default().bytes = bytes;
             }
             self.queues.insert(queue.id.clone(), queue);
         }

@@ -46,7 +46,8 @@ pub struct QueueTraffic {
     #[serde(rename = "owner")]
     pub(super) owning_connection: Option<String>,
     pub auto_delete: bool,
-    pub size: QueueSize,
+    /// `None` if RabbitMQ's statistics have an unknown layout.
+    pub size: Option<QueueSize>,
 
     /// The pod of the broker that reported the queue.
     #[serde(skip)]
@@ -156,7 +157,7 @@ impl QueueTraffic {
     /// The part of the log that the queued messages don't account for, if that is most of it. A
     /// quorum queue can only truncate its log up to its oldest message.
     pub fn pinned_bytes(&self, log_bytes: u64) -> Option<u64> {
-        let needed = self.size.bytes.saturating_add(self.messages().saturating_mul(LOG_OVERHEAD));
+        let needed = self.size?.bytes.saturating_add(self.messages().saturating_mul(LOG_OVERHEAD));
         let excess = log_bytes.saturating_sub(needed);
 
         let can_be_pinned = self.kind == QueueType::Quorum && self.messages() > 0;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use strum::IntoEnumIterator as _;
 
 use crate::harness::amqp::{Broker, Kind};
-use crate::harness::environment::{BUSYBOX, Helm, KHEPRI, MNESIA, OLD, version};
+use crate::harness::environment::{BUSYBOX, Helm, KHEPRI, MNESIA, OLD, UUTILS, version};
 use crate::harness::kills::STEP;
 use crate::harness::outage::eval;
 use crate::harness::runner::Test;
@@ -21,6 +21,7 @@ use crate::harness::setup::Setup;
 use crate::harness::world::World;
 
 mod ctl;
+mod moved_on;
 
 /// Contains characters that a shell, Erlang or JSON could mangle.
 const PASSWORD: &str = "it's \"$x\" \\ é 😀 ~s.";
@@ -30,15 +31,18 @@ pub(crate) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, tag, 1)
             .test(&format!("each function, {}", version(tag)), each_function)
     };
-    vec![
+    let mut tests = vec![
         test(KHEPRI),
         Setup::builtin(Helm::Four, BUSYBOX, 1).test("ctl, 4.3", ctl::tools).long(),
+        Setup::builtin(Helm::Four, UUTILS, 1).test("ctl, uutils", ctl::tools).long(),
         Setup::builtin(Helm::Three, OLD, 1).test("ctl, 3.10", ctl::tools).long(),
         test(OLD).long(),
         test("3.13.7-management").long().needs_version("4.2.5"),
         test(MNESIA).long(),
         test("4.2.5-management").long().needs_version("4.2.5"),
-    ]
+    ];
+    tests.extend(moved_on::tests());
+    tests
 }
 
 fn each_function(world: &mut World) {
@@ -49,7 +53,7 @@ fn each_function(world: &mut World) {
     world.set_field("/tls", json!({"generate": true}));
     world.install();
 
-    let caller = Caller { world, called: RefCell::default() };
+    let caller = Caller::new(world);
     let modules_before = modules_of_mqctl(world);
     credentials(&caller);
     service_level(&caller);
@@ -131,7 +135,11 @@ struct Caller<'a> {
     called: RefCell<Vec<Function>>,
 }
 
-impl Caller<'_> {
+impl<'a> Caller<'a> {
+    fn new(world: &'a World) -> Self {
+        Self { world, called: RefCell::default() }
+    }
+
     /// Returns the result, or the error output.
     fn try_call(&self, function: Function, input: Value) -> Result<Value, String> {
         self.called.borrow_mut().push(function);
@@ -161,7 +169,10 @@ impl Caller<'_> {
 
     #[track_caller]
     fn call(&self, function: Function, input: Value) -> Value {
-        self.try_call(function, input).unwrap_or_else(|error| panic!("{function:?}: {error}"))
+        let result = self.try_call(function, input);
+        let result = result.unwrap_or_else(|error| panic!("{function:?}: {error}"));
+        assert!(result.get("unavailable").is_none(), "{function:?}: {result}");
+        result
     }
 
     /// Repeats a change, as mqctl does after a lost reply.

@@ -70,6 +70,13 @@ fn other_dead_letter_routes_leave_it_rolling() {
     }
 }
 
+#[test]
+fn a_backup_names_a_queue_that_may_expire_while_its_broker_is_copied() {
+    let short = plan(0, &json!({"expires": 60_000}));
+    assert!(short.contains("runs out during the backup: 600 messages in `delay`"), "{short}");
+    assert!(!plan(0, &json!({"expires": 86_400_000})).contains("`expires`"));
+}
+
 fn backup_with_delays(vhost_dirs: &Value) -> World {
     let world = with_sound_archives();
     let file = format!("work/backups/rabbitmq/prodmq/{BACKUP_ID}/manifest.json");

@@ -33,16 +33,17 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads helm status prodmq --output json HELM_TARGET
     3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_backup:count
-    4. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_clients:list
-    5. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+    4. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_backup:count
+    5. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_clients:list
+    6. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
-    6. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
-    7. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
-    8. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
-    9. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
-    10. reads helm status prodmq --output json HELM_TARGET
-    11. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
-    12. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    7. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
+    8. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
+    9. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
+    10. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
+    11. reads helm status prodmq --output json HELM_TARGET
+    12. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
+    13. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     ");
     let left = world.files_below("cluster");

@@ -2,6 +2,7 @@
 
 mod dead_letters;
 mod delete;
+mod expiring_queues;
 mod rebuild;
 mod restart;
 mod scale;

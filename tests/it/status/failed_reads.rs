@@ -415,9 +415,9 @@ fn json_says_that_the_release_was_not_read() {
 
 const MISSING: &str = "this RabbitMQ version lacks the internal function `rabbit:gone/0`";
 
-fn without_fact(fact: &str) -> World {
+fn without_fact(fact: &str, reason: &str) -> World {
     let world = healthy();
-    let facts = serde_json::json!({fact: MISSING});
+    let facts = serde_json::json!({fact: reason});
     edit_object(&world, "answer.prodmq-1", |status| {
         status[fact] = serde_json::Value::Null;
         status["unavailable"] = facts.clone();
@@ -433,7 +433,7 @@ fn without_fact(fact: &str) -> World {
 
 #[test]
 fn a_missing_function_costs_one_fact() {
-    let world = without_fact("alarms");
+    let world = without_fact("alarms", MISSING);
     let expected =
         serde_json::json!([{"read": "alarms on prodmq-1", "reason": MISSING, "hints": []}]);
 
@@ -441,6 +441,19 @@ fn a_missing_function_costs_one_fact() {
         let run = world.run(&[command, "prodmq", "-o", "json"]).assert_exit(69);
         assert_eq!(run.json()["failedReads"], expected, "{run}");
     }
+}
+
+#[test]
+fn an_unknown_layout_is_listed_and_leaves_the_verdict_alone() {
+    let reason = "this RabbitMQ version has an unknown layout for a message store's files";
+    let world = without_fact("damagedFiles", reason);
+
+    for command in ["status", "doctor"] {
+        let run = world.run(&[command, "prodmq"]).assert_exit(0);
+        let line = format!("not checked: damagedFiles on prodmq-1: {reason}");
+        assert!(run.stdout.contains(&line) && !run.stdout.contains("All checks passed"), "{run}");
+    }
+    world.run(&["restart", "prodmq", "--yes"]).assert_exit(0);
 }
 
 #[test]

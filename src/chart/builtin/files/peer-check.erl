@@ -14,13 +14,12 @@
 
 
 -spec main([string()]) -> no_return().
-main([Base, Broker | Peers]) ->
+main([Broker | Peers]) ->
     register(peer_check, self()),
     Deadline = erlang:monotonic_time(second) + ?TIMEOUT_SECONDS,
     Decide = fun() ->
                      peer_check !
-                         decide(Base,
-                                list_to_atom(Broker),
+                         decide(list_to_atom(Broker),
                                 [ list_to_atom(Peer) || Peer <- Peers ],
                                 Deadline)
              end,
@@ -55,8 +54,8 @@ wait_for_first(First, Deadline) ->
     end.
 
 
-decide(Base, Broker, Peers, Deadline) ->
-    Answers = [ ask(Base, Broker, Peer) || Peer <- Peers ],
+decide(Broker, Peers, Deadline) ->
+    Answers = [ ask(Broker, Peer) || Peer <- Peers ],
     IsLate = erlang:monotonic_time(second) > Deadline,
 
     case {lists:member(member, Answers), lists:member(not_member, Answers), lists:usort(Answers)} of
@@ -74,19 +73,17 @@ decide(Base, Broker, Peers, Deadline) ->
             unknown;
         _ ->
             timer:sleep(1000),
-            decide(Base, Broker, Peers, Deadline)
+            decide(Broker, Peers, Deadline)
     end.
 
 
 %% Only a fully booted broker can rule out membership. One that is still booting may not have read
 %% its metadata yet.
-ask(Base, Broker, Peer) ->
+ask(Broker, Peer) ->
     case net_kernel:connect_node(Peer) of
         true ->
             IsRunning = call(Peer, rabbit, is_running, []),
-            %% RabbitMQ writes this file on every boot, after joining its cluster.
-            HasBooted =
-                call(Peer, filelib, is_file, [filename:join([Base, Peer, "rabbit_serial"])]),
+            HasBooted = has_booted(Peer),
             Members = members(Peer),
             case lists:member(Broker, Members) of
                 true -> member;
@@ -99,6 +96,14 @@ ask(Base, Broker, Peer) ->
                 Check when is_pid(Check) -> blank;
                 _ -> unknown
             end
+    end.
+
+
+%% RabbitMQ writes this file on every boot, after joining its cluster.
+has_booted(Peer) ->
+    case call(Peer, rabbit_guid, filename, []) of
+        File when is_list(File) -> call(Peer, filelib, is_file, [File]);
+        _ -> unknown
     end.
 
 

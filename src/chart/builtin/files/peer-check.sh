@@ -27,7 +27,7 @@ if [ -z "$peers" ]; then exit 0; fi
 # Without +Q, Erlang's port table grows with the open-files limit and can take gigabytes.
 # The trap doesn't run while a command is in the foreground.
 # shellcheck disable=SC2086 # one argument per peer
-ERL_FLAGS="-name peer-check@$MQCTL_HOST -hidden +Q 1024 $MQCTL_ERL_ARGS" escript "$scripts/peer-check.erl" "$base" "$broker" $peers &
+ERL_FLAGS="-name peer-check@$MQCTL_HOST -hidden +Q 1024 $MQCTL_ERL_ARGS" escript "$scripts/peer-check.erl" "$broker" $peers &
 verdict=0
 wait $! || verdict=$?
 

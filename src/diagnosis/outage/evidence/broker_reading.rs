@@ -113,18 +113,25 @@ impl BrokerReading {
         let vm_answer = section("vm").lines().find_map(|line| line.strip_prefix("mqctl "));
         let vm_error = section("vm").lines().find_map(|line| line.strip_prefix("silent "));
 
+        // Data that mqctl doesn't recognize must not pass for a blank volume.
+        let tables = section("tables").trim().parse().ok();
+        let store = detect_store(section("flags"), &written, tables);
+        let unrecognized = first_line(section("unknown-layout"))
+            .filter(|_| store == MetadataStore::Blank)
+            .map(|file| format!("mqctl doesn't know the layout of {file}"));
+
         Ok(Self {
             pod: pod.to_owned(),
             node: node.to_owned(),
             taken: Timestamp(value_of(id, "now").parse().unwrap_or_default()),
-            store: detect_store(section("flags"), &written),
+            store,
             flags: parse_flags(section("flags")).unwrap_or_default(),
             members: with_own_pod(pods_in(first_list)),
             running_at_shutdown: parse_pod_list(section("nodes_running_at_shutdown"))
                 .map(with_own_pod),
-            misplaced: first_line(section("elsewhere")).map(str::to_owned),
+            misplaced: first_line(section("elsewhere")).map(str::to_owned).or(unrecognized),
             peer_events: parse_peer_events(section("peers")),
-            tables: section("tables").trim().parse().ok(),
+            tables,
             clean_stop: !section("clean").trim().is_empty(),
             force_load: written.contains_key("force_load"),
             upgrade_lock: written.contains_key("schema_upgrade_lock"),
@@ -276,7 +283,7 @@ pub struct RaftPosition {
 )]
 #[serde(rename_all = "lowercase")]
 pub enum RaftSupport {
-    /// The version is untested, and too old to do it by itself.
+    /// mqctl doesn't know the version, which is too old to do it by itself.
     None,
     /// Only one, through Ra's public API.
     Public,
@@ -353,15 +360,22 @@ fn value_of<'a>(line: &'a str, key: &str) -> &'a str {
     words.find(|(name, _)| *name == key).map_or("", |(_, value)| value)
 }
 
-fn detect_store(flags: &str, written: &BTreeMap<String, Timestamp>) -> MetadataStore {
+fn detect_store(
+    flags: &str,
+    written: &BTreeMap<String, Timestamp>,
+    tables: Option<u64>,
+) -> MetadataStore {
     static KHEPRI: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?-u:\b)khepri_db(?-u:\b)"));
 
     match (KHEPRI.is_match(flags), written.contains_key("schema.DAT")) {
         (true, true) => MetadataStore::Both,
         (true, false) => MetadataStore::Khepri,
         (false, true) => MetadataStore::Mnesia,
-        // A broker has booted here, but its flag list is damaged.
-        (false, false) if parse_flags(flags).is_none() && written.contains_key("rabbit_serial") => {
+        // A broker has booted here. Its flag list is damaged, or its version needs no flag for Khepri.
+        (false, false)
+            if written.contains_key("rabbit_serial")
+                && (parse_flags(flags).is_none() || tables == Some(0)) =>
+        {
             MetadataStore::Khepri
         }
         (false, false) => MetadataStore::Blank,
@@ -433,6 +447,19 @@ mod tests {
         assert_eq!(store("[khepri_db].", "schema.DAT"), MetadataStore::Both);
         assert_eq!(store("\0\0", "rabbit_serial"), MetadataStore::Khepri);
         assert_eq!(store("", "force_load"), MetadataStore::Blank);
+        assert_eq!(store("[a].", "rabbit_serial\n@@ tables\n0"), MetadataStore::Khepri);
+    }
+
+    #[test]
+    fn data_in_an_unknown_layout_is_not_a_blank_volume() {
+        let read = |flags: &str| {
+            let text = format!(
+                "@@ id\npod=q-0\n@@ flags\n{flags}\n@@ times\n@@ unknown-layout\n/data/new/0.seg\n"
+            );
+            BrokerReading::parse(&text).unwrap().require_expected_location()
+        };
+        assert!(read("").is_err_and(|why| why.contains("the layout of /data/new/0.seg")));
+        assert!(read("[khepri_db].").is_ok());
     }
 
     #[test]

@@ -96,6 +96,12 @@ files() {
     if [ -n "$node" ] && [ -e "$dir/$file" ]; then echo "$(stat -c '%Y' "$dir/$file") $file"; fi
   done
 
+  # Until a broker has booted, only Ra has files below its directory. Any others are data in a layout that mqctl doesn't know.
+  section unknown-layout
+  if [ -n "$node" ] && ! [ -e "$dir/rabbit_serial" ]; then
+    find "$dir" \( -name coordination -o -name quorum \) -prune -o -type f -path "$dir/*/*" -print 2>/dev/null | head -n 1
+  fi
+
   section tables
   if [ -n "$node" ]; then find "$dir" -maxdepth 1 -name 'rabbit_*.DCD' | wc -l; fi
 

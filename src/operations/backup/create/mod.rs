@@ -30,12 +30,12 @@ use crate::live::state::lineage::{self, BrokerData, CurrentData, Lineage, RECOMM
 use crate::operations::brokers::offline::Offline;
 use crate::profile::{Release, record};
 use crate::rabbitmq::backup::{self, BrokerCopy};
-use crate::rabbitmq::message_counts::{self, CountedQueue};
+use crate::rabbitmq::message_counts::{self, CountedQueue, MessageCounts};
 use crate::rabbitmq::pod_of;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::timestamp::Timestamp;
 use crate::text::printable::one_line;
-use crate::text::{mqctl, text};
+use crate::text::{Text, mqctl, text};
 use planner::CreateInput;
 
 pub(crate) mod health;
@@ -85,6 +85,8 @@ pub(crate) fn plan(
     let counts = message_counts::count_messages()
         .ask(&context.tools, target, &names.pods[0])?
         .map_err(|reason| unreadable_queues(profile, &reason))?;
+
+    let unchecked = unchecked(health, &copies, &counts);
 
     let now = context.now();
     let mut manifest = Manifest {
@@ -136,10 +138,34 @@ pub(crate) fn plan(
     let input = CreateInput { offline, volumes, backup, attachments, cluster: &cluster, retention };
     let mut plan = planner::create(input)?;
     plan.warnings.extend(restore_offer);
+    plan.warnings.extend(unchecked);
     if !needs_permissions {
         plan = plan.without_permission_check();
     }
     Ok(Plan { next_steps, ..plan })
+}
+
+/// What an unknown layout kept the brokers from checking. None of it stops the backup.
+fn unchecked(health: &HealthReport, copies: &[BrokerCopy], counts: &MessageCounts) -> Vec<Text> {
+    let subjects = [
+        ("damagedFiles", "the message files for damage"),
+        ("vhostDirs", "whether delay queues can be started after their targets"),
+        ("memberDirs", "for quorum queues that are deleted during the backup"),
+        (
+            "expiry",
+            "when messages expire, and treats classic queues with messages, a dead-letter exchange and no consumers as delay queues",
+        ),
+    ];
+
+    let of_health = health.answers.iter().map(|answer| &answer.unavailable);
+    let of_copies = copies.iter().map(|copy| &copy.unavailable);
+    let all: Vec<_> = of_health.chain(of_copies).chain([&counts.unavailable]).collect();
+
+    let warning = |(fact, subject): (&str, &str)| {
+        let reason = all.iter().find_map(|facts| facts.get(fact))?;
+        Some(format!("mqctl could not check {subject}: {}", one_line(reason)).into())
+    };
+    subjects.into_iter().filter_map(warning).collect()
 }
 
 /// Every broker responded, so the responses line up with the pods.
@@ -249,7 +275,7 @@ fn require_tools(context: &Context, release: &Release) -> Result<()> {
     };
     let message = format!("cannot copy the data on `{}`: {}", mount.pod, one_line(reason));
     Err(Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint("use an image with GNU or BusyBox tools, such as the official one")
+        .hint("use an image with GNU, uutils or BusyBox tools, such as the official one")
         .into())
 }
 

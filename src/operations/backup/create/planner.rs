@@ -16,6 +16,7 @@ use crate::live::refusals::refusal;
 use crate::operations::backup::archive::{ASSUMED_RATE, Mount};
 use crate::operations::backup::attachments::collect::Collected;
 use crate::operations::backup::delays::{self, DelayFlow, Holds};
+use crate::operations::backup::expiring;
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::{Backup, origin_file};
 use crate::operations::backup::retention::Retention;
@@ -113,7 +114,9 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
             warnings.push(format!("{moving}, so some messages may be missed or duplicated").into());
         }
     }
-    warnings.extend(delays::warnings(manifest).into_iter().map(Text::from));
+    warnings.extend(delays::warning(manifest).map(Text::from));
+    warnings.extend(expiring::until_restore(manifest).map(Text::from));
+    warnings.extend(expiring::during_backup(manifest).map(Text::from));
 
     let order = if manifest.is_cold { "stopping all brokers" } else { "one broker at a time" };
     Ok(Plan {

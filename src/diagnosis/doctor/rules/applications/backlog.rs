@@ -222,7 +222,7 @@ fn next_alarm(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Alarm> {
     let status = broker.status()?;
 
     // Newer classic queues keep at most 2048 messages in memory, however long they are.
-    let size = queue.size;
+    let size = queue.size?;
     let disk_each = size.bytes.checked_div(size.messages)? + DISK_OVERHEAD;
     let memory_each = match queue.kind {
         QueueType::Quorum => QUORUM_MEMORY,

@@ -64,7 +64,8 @@ pub(crate) fn length_limit(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
 /// limits only apply to ready messages.
 fn reached_limit(queue: &QueueTraffic) -> Option<(&'static str, u64)> {
     let ready = queue.counts?.ready;
-    let ready_bytes = queue.size.bytes.checked_div(queue.size.messages).unwrap_or(0) * ready;
+    let size = queue.size.unwrap_or_default();
+    let ready_bytes = size.bytes.checked_div(size.messages).unwrap_or(0) * ready;
 
     let levels = [("max-length", ready), ("max-length-bytes", ready_bytes)];
     levels.into_iter().find_map(|(setting, level)| {

@@ -37,12 +37,13 @@ pub(crate) fn explain(
 
     // A quorum queue or a stream may have a member here, wherever its leader is.
     let size = |queue: &QueueTraffic| {
+        let known = queue.size.unwrap_or_default();
         if resource != "disk" {
-            return queue.size.memory;
+            return known.memory;
         }
         // Only the leader knows the size of the bodies that are still in the write-ahead log.
         let here = sample.and_then(|sample| sample.disk_bytes(&queue.id)).unwrap_or(0);
-        here.max(queue.disk_bytes.unwrap_or(queue.size.bytes))
+        here.max(queue.disk_bytes.unwrap_or(known.bytes))
     };
     let mut queues: Vec<_> = snapshot.applications.traffic.queues.values().collect();
     queues.retain(|queue| queue.kind != QueueType::Classic || queue.broker == broker.name());

@@ -33,14 +33,14 @@ support() ->
     end.
 
 
-%% Whether this version of Ra has been tested with `within` and `append_membership`. They are, in
-%% order, those of RabbitMQ 3.8.19, 3.9.9, 3.10.8, 3.12.13, 3.13.7, 4.0.5, 4.1.3, 4.2.5 and 4.3.
+%% Whether `append_membership` does what this version of Ra itself does to change a membership. The
+%% list covers the test images and the default image of each series.
 can_edit_state() ->
     application:load(ra),
     {ok, Version} = application:get_key(ra, vsn),
-    {ok, Minor, _Patch} = io_lib:fread("~d.~d", Version),
-    lists:member(Minor,
-                 [[1, 1], [2, 0], [2, 2], [2, 6], [2, 13], [2, 14], [2, 16], [2, 17], [3, 1]]).
+    Known =
+        ["1.1", "2.0", "2.2", "2.4", "2.6", "2.13", "2.14", "2.15", "2.16", "2.17", "3.1", "3.2"],
+    lists:any(fun(Minor) -> lists:prefix(Minor ++ ".", Version) end, Known).
 
 
 %% A member's position in the log is `unknown` unless its state is one that mqctl can edit.
@@ -102,7 +102,7 @@ force(Best, Survivors, IsEditable) ->
             within(Best, fun(Role, State) -> append_membership(Best, Survivors, Role, State) end),
             ok = ra:trigger_election(Best);
         false ->
-            mqctl_errors:fail("mqctl has not been tested with this version of Ra, and Ra itself "
+            mqctl_errors:fail("mqctl doesn't know this version of Ra, and Ra itself "
                               "cannot continue `~ts` with its ~b surviving members",
                               [element(1, Best), length(Survivors)])
     end.
@@ -129,8 +129,9 @@ append_membership({Name, _} = Server, Survivors, Role, State) ->
      }.
 
 
-%% Runs the fun in the member's process, which keeps its state if the fun fails. The reply would be
-%% a copy of the whole queue, so it goes to a process that has already exited.
+%% Runs the fun in the member's process, which keeps its state if the fun fails. `inspect` checks
+%% what the fun gets. The reply would be a copy of the whole queue, so it goes to a process that has
+%% already exited.
 within({_, Broker} = Server, Change) ->
     Caller = self(),
     Request = monitor(process, Server),

@@ -3,9 +3,30 @@
 %% slow.
 -module(mqctl_message).
 
--export([describe/3, exchanges/1, to_origins/1, as_published/1, persistent/1, bytes/1]).
+-export([require_known/0, describe/3, exchanges/1, to_origins/1]).
+-export([as_published/1, persistent/1, bytes/1]).
 
 -type message() :: tuple().
+
+
+%% Fails unless a new message has the shape that this module expects. Call it before taking any
+%% message, because returning one to a quorum queue counts against its delivery limit.
+-spec require_known() -> ok.
+require_known() ->
+    Content = rabbit_basic:build_content(rabbit_basic:properties([{headers, []}]), [<<"b">>]),
+    Exchange = rabbit_misc:r(<<"/">>, exchange, <<"x">>),
+    Message = mqctl_versions:since(
+                {3, 13},
+                node(),
+                fun() -> mc_amqpl:message(Exchange, <<"k">>, Content) end,
+                fun() -> rabbit_basic:message(Exchange, <<"k">>, Content) end),
+
+    case Message of
+        {ok, {basic_message, _, _, _, _, _}} -> ok;
+        {ok, {mc, mc_amqpl, {content, _, _, _, _, [<<"b">>]}, #{x := <<"x">>, rk := [<<"k">>]}}} ->
+            ok;
+        _ -> mqctl_errors:unknown_layout("a message", [])
+    end.
 
 
 %% Returns the message as an AMQP 0-9-1 client would see it, with the body and headers truncated to
@@ -45,9 +66,9 @@ first_bytes([Fragment | Rest], Count) ->
 
 
 contents(Messages) ->
-    Encoded = [ case element(1, Message) of
-                    basic_message -> element(4, Message);
-                    mc -> mc:protocol_state(mc:convert(mc_amqpl, mc:prepare(read, Message)))
+    Encoded = [ case Message of
+                    {basic_message, _, _, Content, _, _} -> Content;
+                    _ -> mc:protocol_state(mc:convert(mc_amqpl, mc:prepare(read, Message)))
                 end || Message <- Messages ],
     lists:map(fun rabbit_binary_parser:ensure_content_decoded/1, Encoded).
 
