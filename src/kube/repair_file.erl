@@ -26,10 +26,10 @@ main([Kind, Dir]) ->
 %% The other repairs ask Erlang whether a file is readable, or only apply to RabbitMQ 3.
 -spec is_known(string(), file:filename()) -> boolean().
 is_known(Kind, Dir) when Kind =:= "queue-log"; Kind =:= "metadata-log" ->
-    have_known_headers(files("{quorum,coordination}/*/*.wal", Dir), <<"RAWA">>, [<<1>>]);
+    have_known_headers(files("{quorum,coordination}/*/*.wal", Dir), <<"RAWA">>, <<1>>);
 is_known("segment", Dir) ->
     Segments = files("{quorum,coordination}/*/*/*.segment", Dir),
-    have_known_headers(Segments, <<"RASG">>, [<<1:16>>, <<2:16>>]);
+    have_known_headers(Segments, <<"RASG">>, <<2:16>>);
 is_known("hints", Dir) ->
     lists:all(fun(File) -> is_table(File) orelse has_known_members(filename:dirname(File)) end,
               files("{quorum,coordination}/*/names.dets", Dir));
@@ -39,26 +39,27 @@ is_known(_Kind, _Dir) ->
     true.
 
 
-%% Another version number means a newer format. Strange bytes are only damage next to a file in a
-%% known format, whereas zeros and a short header are damage in any format.
-have_known_headers(Files, Magic, Versions) ->
-    Size = byte_size(Magic) + byte_size(hd(Versions)),
-    Known = [ <<Magic/binary, Version/binary>> || Version <- Versions ],
-    Headers = [ Header
-                || File <- Files,
-                   Header <- [first_bytes(File, Size)],
-                   byte_size(Header) =:= Size,
-                   Header =/= <<0:Size/unit:8>> ],
+%% A higher version number means a newer format. So may another signature of four capital letters,
+%% unless a file next to it has the known one. Anything else is damage, which can hit all files.
+have_known_headers(Files, Magic, NewestVersion) ->
+    Size = byte_size(Magic) + byte_size(NewestVersion),
+    Headers = [ split_binary(Header, byte_size(Magic))
+                || File <- Files, Header <- [first_bytes(File, Size)], byte_size(Header) =:= Size ],
 
-    {Intact, Others} = lists:partition(fun(Header) -> lists:member(Header, Known) end, Headers),
-    IsNewer = fun(Header) -> binary:part(Header, 0, byte_size(Magic)) =:= Magic end,
-    Others =:= [] orelse (Intact =/= [] andalso not lists:any(IsNewer, Others)).
+    Versions = [ Version || {Signature, Version} <- Headers, Signature =:= Magic ],
+    HasSignature = fun({Start, _}) -> re:run(Start, "^[A-Z]{4}") =/= nomatch end,
+    case Versions of
+        [] -> not lists:any(HasSignature, Headers);
+        _ -> lists:max(Versions) =< NewestVersion
+    end.
 
 
-%% Ra deletes the directories of the members that its table doesn't list.
+%% Ra deletes the directories of the members that its table doesn't list. A config that was wiped
+%% out is damage in any format.
 has_known_members(Base) ->
     Dirs = lists:filter(fun filelib:is_dir/1, files("*", Base)),
-    Dirs =:= [] orelse members(Base) =/= [].
+    IsWiped = fun(Config) -> lists:member(first_bytes(Config, 4), [<<>>, <<0:32>>]) end,
+    Dirs =:= [] orelse members(Base) =/= [] orelse lists:any(IsWiped, files("*/config", Base)).
 
 
 repair("queue-log", Dir) ->

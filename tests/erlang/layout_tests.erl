@@ -179,18 +179,23 @@ a_file_repair_needs_a_known_format_test() ->
     ?assert(Logs(<<"RAWA", 1, "damaged">>, <<>>)),
     ?assert(Logs(<<0:80>>, <<>>)),
     ?assert(Logs(<<"garbled">>, <<"RAWA", 1>>)),
+    ?assert(Logs(<<1, 143, 3, 4, 5>>, <<1, 143, 3, 4, 5>>)),
+    ?assert(Logs(<<1, 143, 3, 4, 5>>, <<0:80>>)),
+    ?assert(Logs(<<1, 143, 3, 4, 5>>, <<"RAWA", 0:80>>)),
     ?assertNot(Logs(<<"RAWA", 2>>, <<"RAWA", 1>>)),
-    ?assertNot(Logs(<<"NEW LOG">>, <<"NEW LOG">>)),
+    ?assertNot(Logs(<<"RLOG", 1>>, <<"RLOG", 1>>)),
 
     Segment = fun(Bytes) ->
                       repair_file:is_known("segment", directory([{"quorum/a/Q/1.segment", Bytes}]))
               end,
     ?assert(Segment(<<"RASG", 2:16>>)),
-    ?assertNot(Segment(<<"NEW SEGMENT">>)),
+    ?assertNot(Segment(<<"RASG", 3:16>>)),
+    ?assertNot(Segment(<<"RSEG", 1:16>>)),
 
     Names = fun(Config) ->
                     Files = [{"quorum/a/names.dets", <<0:80>>}, Config],
                     repair_file:is_known("hints", directory(Files))
             end,
     ?assert(Names({"quorum/a/Q/config", "#{id => {q, a}, uid => <<\"Q\">>}."})),
+    ?assert(Names({"quorum/a/Q/config", <<0:80>>})),
     ?assertNot(Names({"quorum/a/Q/settings", "#{id => {q, a}, uid => <<\"Q\">>}."})).
