@@ -54,5 +54,5 @@ pub(super) fn add_to(plan: &mut Plan, answer: Answer<MessageCounts>) {
 
     let step = &mut plan.steps[position];
     step.warnings.push(text![risk, Text::volatile(at_risk), way_out]);
-    step.needs_release_name = Some("this can lose the messages in queues that expire");
+    step.needs_release_name = Some("this can delete expiring queues");
 }

@@ -43,6 +43,13 @@ pub(crate) struct DurableQueue {
     pub(crate) expires_in: Option<u64>,
 }
 
+impl DurableQueue {
+    /// Whether the queue may delete itself, and has no messages to take along.
+    pub(crate) fn is_disposable(&self) -> bool {
+        self.traits.is_temporary && self.messages.unwrap_or(0) == 0
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings of a queue")]

@@ -160,33 +160,29 @@ impl MessageCounts {
     }
 
     /// What `expires` could delete if the brokers were down for this long, if anything, such as
-    /// "120 messages in `thumbs`, at the earliest in 5m".
+    /// "120 messages in `thumbs`, at the earliest in 5m". The queue that goes first is named first.
     pub(crate) fn expiring<'a>(
         queues: impl IntoIterator<Item = &'a CountedQueue>,
         version: &str,
         downtime: Duration,
     ) -> Option<String> {
         let mut messages: u64 = 0;
-        let mut soonest = Duration::MAX;
-        let mut names = Vec::new();
+        let mut deadlines = Vec::new();
         for queue in queues {
             let Some(expires) = queue.expires.map(Duration::from_millis) else { continue };
             if queue.expires_while_down(version) && expires <= downtime && queue.persistent() > 0 {
                 let idle = queue.last_use.map_or(0, |last| queue.counted_at.saturating_sub(last));
-                soonest = soonest.min(expires.saturating_sub(Duration::from_millis(idle)));
+                let left = expires.saturating_sub(Duration::from_millis(idle));
+                deadlines.push((left, queue.id.to_string()));
                 messages = messages.saturating_add(queue.persistent());
-                names.push(queue.id.to_string());
             }
         }
 
-        (messages > 0).then(|| {
-            let soonest = format_duration(Duration::from_secs(soonest.as_secs()));
-            format!(
-                "{} in {}, at the earliest in {soonest}",
-                count(messages, "message"),
-                named(&names)
-            )
-        })
+        deadlines.sort();
+        let soonest = format_duration(Duration::from_secs(deadlines.first()?.0.as_secs()));
+        let names: Vec<String> = deadlines.into_iter().map(|(_, name)| name).collect();
+        let at_risk = format!("{} in {}", count(messages, "message"), named(&names));
+        Some(format!("{at_risk}, at the earliest in {soonest}"))
     }
 
     pub(crate) fn by_name(&self) -> BTreeMap<&QueueName, &CountedQueue> {

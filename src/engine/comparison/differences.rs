@@ -168,13 +168,21 @@ impl<'a> Differences<'a> {
         let mut compared = 0;
         let mut gone = Vec::new();
         for (name, old) in &before.queues {
-            if old.traits.is_temporary || self.announced.covers_queue(name, old) {
+            if old.is_disposable() || self.announced.covers_queue(name, old) {
                 continue;
             }
 
             match after.queues.get(name) {
                 Some(_) if self.announced.covers_messages(name, old) => continue,
+                // Such a queue may have been deleted and declared again, so it can't prove a loss.
+                Some(new) if old.traits.is_temporary => {
+                    comparison.has_shrunk |= new.messages < old.messages;
+                    continue;
+                }
                 Some(new) => self.compare_messages(name, old, new, is_storage_intact, comparison),
+                None if old.traits.is_temporary => {
+                    comparison.mark_inconclusive(InconclusiveReason::DeletedItself, name);
+                }
                 None => gone.push((name, old)),
             }
             compared += 1;

@@ -102,6 +102,8 @@ pub(super) enum InconclusiveReason {
     UnresponsiveAfter,
     #[serde(rename = "probablyDeletedByClient")]
     DeletedByClient,
+    #[serde(rename = "probablyDeletedItself")]
+    DeletedItself,
     #[serde(rename = "possiblyConsumed")]
     Consumed,
     #[serde(rename = "possiblyExpired")]
@@ -247,6 +249,9 @@ impl Comparison {
                 }
                 InconclusiveReason::DeletedByClient => {
                     format!("{queues} disappeared, probably deleted by a client")
+                }
+                InconclusiveReason::DeletedItself => {
+                    format!("{queues} with messages disappeared, probably by `expires` or auto-delete")
                 }
                 InconclusiveReason::Consumed => {
                     format!("{queues} shrank; a client may have consumed the messages")

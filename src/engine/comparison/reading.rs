@@ -156,11 +156,11 @@ impl Reading {
         // The longest queues have the most to lose.
         let mut queues = Vec::from_iter(&contents.queues);
         queues.retain(|(name, queue)| {
-            !(queue.traits.is_temporary
+            !(queue.is_disposable()
                 || announced.covers_queue(name, queue)
                 || announced.covers_messages(name, queue))
         });
-        queues.sort_by_key(|(_, queue)| Reverse(queue.messages));
+        queues.sort_by_key(|(_, queue)| (queue.traits.is_temporary, Reverse(queue.messages)));
         let longest = queues.iter().take(MAX_SAVED_QUEUES).map(|&(name, queue)| SavedQueue {
             id: name.clone(),
             state: queue.clone(),

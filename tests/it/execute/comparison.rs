@@ -173,7 +173,7 @@ fn ordinary_traffic_is_no_loss() {
         (queue_contents("q", 50), limited, json!({"overflowed": 40})),
     ] {
         let temporary =
-            with_fields(queue_contents("auto-delete", 50), &json!({"isTemporary": true}));
+            with_fields(queue_contents("auto-delete", 0), &json!({"isTemporary": true}));
         let world = changing(
             &idle_contents(&[before, temporary]),
             &contents_after_boot(&[after], &counters),

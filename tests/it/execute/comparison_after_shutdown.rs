@@ -64,6 +64,19 @@ fn reports_an_emptied_volume_once() {
 }
 
 #[test]
+fn names_a_queue_that_expired_with_its_messages() {
+    let session = with_fields(queue_contents("session", 3), &json!({"isTemporary": true}));
+    let before = idle_contents(&[queue_contents("orders", 100), session]);
+
+    for (after, has_expired) in [(orders(100), true), (before.clone(), false)] {
+        let run = run(&shut_down(&["stop"], &before, &after), "start").assert_exit(0);
+        let output = format!("{}{run}", run.comparison);
+        assert_eq!(output.contains("auto-delete: `session`"), has_expired, "{output}");
+        assert_eq!(output.contains("All persistent messages are back"), !has_expired, "{output}");
+    }
+}
+
+#[test]
 fn a_crash_during_the_start_does_not_excuse_a_loss() {
     let world =
         shut_down(&["stop"], &in_database(orders(100), 7, 4), &in_database(orders(0), 7, 6));
