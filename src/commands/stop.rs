@@ -13,7 +13,8 @@ use crate::operations::lifecycle::stop::stop;
 ///
 /// Stops the brokers in a safe order and scales the StatefulSet to zero, recording who stopped it
 /// and when. The Helm release, volumes, Secrets and Services are kept. mqctl refuses if stopping
-/// the brokers would delete their data.
+/// the brokers would delete their data. If a queue with messages could expire in the meantime, you
+/// must type the release name or pass --confirm RELEASE.
 ///
 /// Use `mqctl start` to bring them back. Until then, `mqctl install` and `mqctl upgrade` exit with
 /// 78.

@@ -69,7 +69,7 @@ pub(crate) fn can_start_stale(brokers: u64, uses_khepri: bool) -> bool {
 /// patch number.
 pub const MINIMUM_PATCH: (Series, u64) = (Series(3, 11), 18);
 
-/// A release series, such as `4.0` for version 4.0.5. Releases within a series are interchangeable.
+/// A release series, such as `4.0` for version 4.0.5. Its releases can all use the same volumes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Series(pub u64, pub u64);
 
