@@ -152,18 +152,23 @@ pub fn set_data_aside(base: &str, pod: &str) -> String {
     format!("base={base} pod={pod}\n{}", include_str!("set_data_aside.sh"))
 }
 
-/// Returns a script that repairs one `kind` of damaged file in a broker's data directory. The
-/// escript is written to the volume, which may be the only writable place in a helper pod.
-pub fn repair_file(base: &str, broker: &str, kind: &str) -> String {
+/// Returns a script that repairs one `kind` of damaged file in a broker's data directory. It runs
+/// the script `preparation` first, but only once it has recognized the files. The escript is written
+/// to the volume, which may be the only writable place in a helper pod.
+pub fn repair_file(base: &str, broker: &str, kind: &str, preparation: &str) -> String {
     let [base, broker] = [base, broker].map(shell::quote);
     let program = include_str!("repair_file.erl");
     format!(
         "set -eu\n\
+         export ERL_FLAGS='+S 1:1 +Q 1024'\n\
+         base={base}\n\
+         trap 'rm -f \"$base/mqctl-repair\"' EXIT\n\
          cat >{base}/mqctl-repair <<'ERLANG'\n\
          #!/usr/bin/env escript\n\
          {program}ERLANG\n\
-         ERL_FLAGS='+S 1:1 +Q 1024' escript {base}/mqctl-repair {kind} {base}/{broker}\n\
-         rm {base}/mqctl-repair\n"
+         escript {base}/mqctl-repair check {kind} {base}/{broker}\n\
+         {preparation}\
+         escript {base}/mqctl-repair {kind} {base}/{broker}\n"
     )
 }
 
@@ -201,7 +206,8 @@ pub fn copy_dir(base: &str, broker: &str) -> String {
          set -- $(df -Pk \"$folder\" | tail -n 1)\n\
          has=$4\n\
          if ! [ \"$needs\" -lt \"$has\" ]; then \
-         echo \"a copy of $folder needs $needs KiB, but only $has KiB is free\"; exit 1; fi\n\
+         echo \"a copy of $folder needs $needs KiB, but only $has KiB is free\" \
+         | tee /dev/termination-log; exit 1; fi\n\
          cp -a \"$folder\" \"$copy.new\"\n\
          mv \"$copy.new\" \"$copy.$n\"\n"
     )

@@ -2,25 +2,31 @@
 %% escript in a helper pod.
 %%
 %% It only touches files where it detects the damage itself, so it's safe to run again. The
-%% originals are kept in `mqctl-copy-of-damaged-files`, next to the data directory. If the files may
-%% be in a format that it doesn't know, it changes nothing.
+%% originals are kept in `mqctl-copy-of-damaged-files`, next to the data directory. `check` has to
+%% pass first, and fails if the files may be in a format that it doesn't know.
 -module(repair_file).
 
 -export([main/1, is_known/2]).
 
 
 -spec main([string()]) -> ok.
-main([Kind, Dir]) ->
+main(["check", Kind, Dir]) ->
     filelib:is_dir(Dir) orelse error({no_data_dir, Dir}),
-    case is_known(Kind, Dir) of
-        true ->
-            repair(Kind, Dir),
-            ok;
-        false ->
-            io:format("mqctl doesn't know the format of these files, so it left them as they are. "
-                      "Try a newer mqctl, or see `mqctl explain DAMAGED-DATA` for other ways.~n"),
-            halt(1)
-    end.
+    is_known(Kind, Dir) orelse refuse(),
+    ok;
+main([Kind, Dir]) ->
+    repair(Kind, Dir),
+    ok.
+
+
+%% Kubernetes puts the contents of this file in the pod's status, where mqctl reads it.
+refuse() ->
+    Reason = "mqctl doesn't know the format of these files, and left them as they are. If a newer "
+             "RabbitMQ wrote them, go back to that version. Otherwise, see "
+             "`mqctl explain DAMAGED-DATA`",
+    io:format("~s~n", [Reason]),
+    file:write_file("/dev/termination-log", Reason),
+    halt(1).
 
 
 %% The other repairs ask Erlang whether a file is readable, or only apply to RabbitMQ 3.
@@ -54,12 +60,14 @@ have_known_headers(Files, Magic, NewestVersion) ->
     end.
 
 
-%% Ra deletes the directories of the members that its table doesn't list. A config that was wiped
-%% out is damage in any format.
+%% Ra deletes the directories of the members that its table doesn't list. Configs that were all
+%% wiped out are damage in any format.
 has_known_members(Base) ->
     Dirs = lists:filter(fun filelib:is_dir/1, files("*", Base)),
     IsWiped = fun(Config) -> lists:member(first_bytes(Config, 4), [<<>>, <<0:32>>]) end,
-    Dirs =:= [] orelse members(Base) =/= [] orelse lists:any(IsWiped, files("*/config", Base)).
+    Configs = files("*/config", Base),
+    Dirs =:= [] orelse members(Base) =/= [] orelse
+    (Configs =/= [] andalso lists:all(IsWiped, Configs)).
 
 
 repair("queue-log", Dir) ->

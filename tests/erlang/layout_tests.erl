@@ -192,10 +192,11 @@ a_file_repair_needs_a_known_format_test() ->
     ?assertNot(Segment(<<"RASG", 3:16>>)),
     ?assertNot(Segment(<<"RSEG", 1:16>>)),
 
-    Names = fun(Config) ->
-                    Files = [{"quorum/a/names.dets", <<0:80>>}, Config],
+    Names = fun(Configs) ->
+                    Files = [{"quorum/a/names.dets", <<0:80>>} | Configs],
                     repair_file:is_known("hints", directory(Files))
             end,
-    ?assert(Names({"quorum/a/Q/config", "#{id => {q, a}, uid => <<\"Q\">>}."})),
-    ?assert(Names({"quorum/a/Q/config", <<0:80>>})),
-    ?assertNot(Names({"quorum/a/Q/settings", "#{id => {q, a}, uid => <<\"Q\">>}."})).
+    ?assert(Names([{"quorum/a/Q/config", "#{id => {q, a}, uid => <<\"Q\">>}."}])),
+    ?assert(Names([{"quorum/a/Q/config", <<0:80>>}])),
+    ?assertNot(Names([{"quorum/a/Q/config", <<0:80>>}, {"quorum/a/R/config", "{new, r}."}])),
+    ?assertNot(Names([{"quorum/a/Q/settings", "#{id => {q, a}, uid => <<\"Q\">>}."}])).

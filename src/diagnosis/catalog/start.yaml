@@ -65,11 +65,22 @@
   source: seen with RabbitMQ 4.0.5
   example: 'Error during startup: {error,enospc}'
 
+- cause: its write-ahead log has a newer format than its RabbitMQ version can read
+  code: VERSION-STEP
+  origin: start
+  patterns:
+    - '\{unknown_wal_file_format, ?<<"RAWA">>, ?([2-9]|[0-9]{2,})\}'
+  fix: set `image.tag` to the version that last ran on the volume
+  run: mqctl upgrade {name}
+  risk: none; keep the volumes
+  source: rabbitmq/ra, `ra_log_wal`
+  example: 'Error during startup: {error,{{shutdown,{failed_to_start_child,ra_log_wal,{unknown_wal_file_format,<<"RAWA">>,2}}},{child,undefined,quorum_queues}}}'
+
 - cause: its metadata write-ahead log (coordination/*/*.wal) is damaged
   code: DAMAGED-DATA
   origin: start
   patterns:
-    - '(wal_checksum_validation_failure|unknown_wal_file_format)[^"]*\{child,undefined,coordination'
+    - '(wal_checksum_validation_failure|unknown_wal_file_format(, ?<<".{4,8}">>)?)[^"]*\{child,undefined,coordination'
   run: mqctl recover {name}
   computed: recover-damaged
   file: metadata-log
@@ -81,7 +92,7 @@
   code: DAMAGED-DATA
   origin: start
   patterns:
-    - '(wal_checksum_validation_failure|unknown_wal_file_format)[^"]*\{child,undefined,quorum_queues'
+    - '(wal_checksum_validation_failure|unknown_wal_file_format(, ?<<".{4,8}">>)?)[^"]*\{child,undefined,quorum_queues'
   run: mqctl recover {name}
   computed: recover-damaged
   file: queue-log
@@ -89,7 +100,7 @@
   source: seen with RabbitMQ 3.10.8 and 4.2.5
   example: 'Error during startup: {error,{{shutdown,{failed_to_start_child,ra_log_wal,wal_checksum_validation_failure}},{child,undefined,quorum_queues}}}'
 
-- cause: its file {file} is damaged
+- cause: its file {file} is damaged, or was written by a newer RabbitMQ
   code: DAMAGED-DATA
   origin: start
   patterns:

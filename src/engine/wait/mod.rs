@@ -21,6 +21,7 @@ use crate::rabbitmq::BootPhase::{
 use crate::system::clock;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::units::format_duration;
+use crate::text::printable::one_line;
 use delays::Delays;
 use failed_starts::FailedStarts;
 use not_ready::{not_ready, wont_start};
@@ -265,9 +266,12 @@ fn until_stage(run: &Execution<'_>, name: &str, wanted: Stage, limit: Duration) 
             return Ok(Some(false));
         }
 
-        // A pod that the node rejected for lack of resources has a status message but no log.
-        let text = match pod.object.status.message {
-            Some(message) => format!("the helper pod `{name}` failed: {message}"),
+        // The reason comes from the node if it rejected the pod, or else from the script.
+        let status = &pod.object.status;
+        let exit = status.container(helper_pod::CONTAINER).and_then(|it| it.latest_exit());
+        let reason = status.message.as_deref().or(exit.map(|exit| exit.message.trim()));
+        let text = match reason.filter(|reason| !reason.is_empty()) {
+            Some(reason) => format!("the helper pod `{name}` failed: {}", one_line(reason)),
             None => format!("the helper pod `{name}` failed"),
         };
         let logs = target.kubectl(&["logs", name, "--container", helper_pod::CONTAINER]);

@@ -49,31 +49,29 @@ impl Recovery<'_> {
         for (pod, file) in self.evidence.repairable_files() {
             let broker = self.evidence.name_of(pod);
             let object = format!("the damaged file on {pod}");
-            let repair = recovery::repair_file(base, &broker, file.into());
 
             let loss = repair_loss(file, self.evidence.has_intact_majority());
-            let (step, script) = match loss {
-                Some(loss) => (
-                    Step::destroys(
-                        Danger::DeletesData,
-                        Verb::REPAIR,
-                        object,
-                        "backs up the data directory first",
-                    )
-                    .effects(vec![format!("The repair will lose {loss}")])
-                    .loses([Loss::Broker(pod.to_owned())]),
-                    recovery::copy_dir(base, &broker) + &repair,
-                ),
-                None if file == FileKind::FeatureFlags && self.names.pods.len() == 1 => (
+            let step = match loss {
+                Some(loss) => Step::destroys(
+                    Danger::DeletesData,
+                    Verb::REPAIR,
+                    object,
+                    "backs up the data directory first",
+                )
+                .effects(vec![format!("The repair will lose {loss}")])
+                .loses([Loss::Broker(pod.to_owned())]),
+                None if file == FileKind::FeatureFlags && self.names.pods.len() == 1 => {
                     Step::changes(Verb::REPAIR, object, "keeps a copy of the file").effects(vec![
                         "Only the required feature flags will stay enabled until the next \
                          `upgrade`"
                             .to_owned(),
-                    ]),
-                    repair,
-                ),
-                None => (Step::changes(Verb::REPAIR, object, "keeps a copy of the file"), repair),
+                    ])
+                }
+                None => Step::changes(Verb::REPAIR, object, "keeps a copy of the file"),
             };
+
+            let copy = loss.map(|_| recovery::copy_dir(base, &broker)).unwrap_or_default();
+            let script = recovery::repair_file(base, &broker, file.into(), &copy);
 
             let step =
                 step.done(format!("Repaired the file on {pod} (backup in {base}/mqctl-copy-of-*)"));

@@ -15,7 +15,7 @@ use super::Caller;
 use crate::harness::amqp::{Broker, Kind};
 use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::kills::STEP;
-use crate::harness::outage::{BOOT, call_of_run, eval, ready};
+use crate::harness::outage::{BOOT, call_of_run, eval, halt, ready};
 use crate::harness::runner::Test;
 use crate::harness::running::becomes;
 use crate::harness::setup::Setup;
@@ -41,6 +41,7 @@ pub(super) fn tests() -> Vec<Test> {
         test("a known record without debug information", known_size).long(),
         test("an unknown record without debug information", unknown_size).long(),
         test("renamed tables", renamed_tables).long(),
+        test("a Raft segment in a newer format", newer_segment).long(),
     ]
 }
 
@@ -148,6 +149,32 @@ fn another_extension(world: &mut World) {
 
     world.mqctl(&BACKUP).expect(0).assert_stderr(&["could not check the message files"]);
     assert_eq!(client(world).empty("large").len(), MESSAGES);
+}
+
+/// The broker itself can't read the file, so the repair would run in a helper pod.
+fn newer_segment(world: &mut World) {
+    world.install();
+    client(world).publish(Kind::Quorum, 3);
+    world.mqctl(&BACKUP).expect(0);
+
+    // At the next boot, Ra appends these messages to the segment.
+    client(world).publish(Kind::Quorum, 3);
+    let script = r"for file in /var/lib/rabbitmq/mnesia/*/quorum/*/*/*.segment; do
+        printf '\003' | dd of=$file bs=1 seek=5 conv=notrunc status=none; done";
+    world.namespace.shell("mq-0", script);
+    halt(world, &["mq-0"]);
+    world.namespace.until("doctor names the file", BOOT, |_| {
+        world.mqctl(&["doctor", "mq"]).stdout.contains("or was written by a newer RabbitMQ")
+    });
+
+    let recover = ["recover", "mq", "--strategy", "auto", "--confirm", "mq"];
+    let refusal = ["doesn't know the format of these files", "mqctl explain DAMAGED-DATA"];
+    world.mqctl(&recover).expect(1).assert_stderr(&refusal);
+
+    // That page leads to the backup.
+    world.become_cluster_admin();
+    world.mqctl(&RESTORE).expect(0);
+    assert_eq!(client(world).drain(Kind::Quorum).len(), 3);
 }
 
 /// Installs a broker, and restarts it with these changes. See `moved_on.erl`.

@@ -31,6 +31,13 @@ fn the_symptoms_include_the_decisive_line_of_real_logs() {
 }
 
 #[test]
+fn a_log_in_a_newer_format_is_not_called_damaged() {
+    let log = recorded_log("coordination-wal").replace("<<0,0,0,0>>,0", r#"<<"RAWA">>,2"#);
+    let run = crashed(&log).world().run(&["doctor", "rmq"]);
+    assert!(run.stdout.contains("has a newer format") && !run.stdout.contains("damaged"), "{run}");
+}
+
+#[test]
 fn the_answer_is_the_same_throughout_a_crash_loop() {
     const LOG: &str = "BOOT FAILED\n===========\nError during startup: {error,unheard_of}";
 

@@ -1,5 +1,7 @@
 //! A damaged file crashes `prodmq-1` on every start. The logs come from real brokers.
 
+use serde_json::json;
+
 use crate::fixtures::brokers::{recorded_log, with_pod_prefix};
 use crate::fixtures::commands::RECOVER_AUTO;
 use crate::fixtures::outages::{erase_volume, mnesia_probe, with_damaged_file};
@@ -54,6 +56,29 @@ fn a_cut_log_needs_the_name_of_the_release_without_an_intact_majority() {
     assert!(recommended(&world).contains("quorum queue messages written after the damaged record"));
     let run = world.run(&RECOVER_AUTO).assert_exit(64);
     assert!(run.stderr.contains("--confirm prodmq"), "{run}");
+}
+
+#[test]
+fn a_refused_repair_says_why() {
+    let world = with_damaged_file("quorum-wal");
+    let exit = json!({"terminated": {"exitCode": 1, "message": "unknown format\n"}});
+    let container = json!({"name": "reader", "state": exit});
+    world.object("helper-status.1", &json!({"phase": "Failed", "containerStatuses": [container]}));
+
+    let run = world.run(&RECOVER_AUTO).assert_exit(1);
+    assert!(run.stderr.contains("`prodmq-mqctl-reader-1` failed: unknown format\n"), "{run}");
+}
+
+#[test]
+fn tells_a_garbled_log_from_one_in_a_newer_format() {
+    for (header, is_damage) in [(r#"<<"G\"E!">>,7"#, true), (r#"<<"RAWA">>,2"#, false)] {
+        let world = with_damaged_file("coordination-wal");
+        let log = recorded_log("coordination-wal").replace("<<0,0,0,0>>,0", header);
+        world.write("cluster/log.prodmq-1", &with_pod_prefix("prodmq-1", &log));
+
+        let run = world.run(&DRY_RUN).to_string();
+        assert_eq!(run.contains("repair the file on prodmq-1"), is_damage, "{run}");
+    }
 }
 
 #[test]

@@ -131,7 +131,7 @@ fn a_path_from_the_cluster_is_no_code_in_a_script() {
         recovery::copy_dir(hostile, hostile),
         recovery::remove_upgrade_lock(hostile, hostile),
         recovery::write_feature_flags_script(hostile, hostile, "[]."),
-        recovery::repair_file(hostile, hostile, "wal"),
+        recovery::repair_file(hostile, hostile, "wal", ""),
         recovery::set_data_aside(hostile, hostile),
     ] {
         let mut shell = std::process::Command::new("sh");
