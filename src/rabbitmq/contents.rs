@@ -46,7 +46,7 @@ pub(crate) struct DurableQueue {
 impl DurableQueue {
     /// Whether the queue may delete itself, and has no messages to take along.
     pub(crate) fn is_disposable(&self) -> bool {
-        self.traits.is_temporary && self.messages.unwrap_or(0) == 0
+        self.traits.is_temporary && self.messages == Some(0)
     }
 }
 

@@ -181,7 +181,11 @@ impl<'a> Differences<'a> {
                 }
                 Some(new) => self.compare_messages(name, old, new, is_storage_intact, comparison),
                 None if old.traits.is_temporary => {
-                    comparison.mark_inconclusive(InconclusiveReason::DeletedItself, name);
+                    let reason = match old.messages {
+                        Some(_) => InconclusiveReason::DeletedItself,
+                        None => InconclusiveReason::UnresponsiveBefore,
+                    };
+                    comparison.mark_inconclusive(reason, name);
                 }
                 None => gone.push((name, old)),
             }

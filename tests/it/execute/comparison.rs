@@ -185,6 +185,14 @@ fn ordinary_traffic_is_no_loss() {
 }
 
 #[test]
+fn names_an_expiring_queue_that_disappeared_without_a_count() {
+    let fields = json!({"isTemporary": true, "counts": [null]});
+    let before = idle_contents(&[with_fields(queue_contents("session", 0), &fields)]);
+    let world = changing(&before, &contents_after_boot(&[], &json!({})));
+    assert_eq!(comparison(&world, 0)["inconclusive"][0]["reason"], "unresponsiveBefore");
+}
+
+#[test]
 fn a_slow_consumer_a_long_ttl_and_a_limit_excuse_no_loss() {
     let orders = |messages| {
         [with_fields(consumed("orders", messages), &json!({"hasTtl": true, "hasLimit": true}))]
