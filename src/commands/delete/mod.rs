@@ -17,8 +17,9 @@ mod leftovers;
 /// Uninstall a release but keep its data
 ///
 /// Stops the brokers one at a time and uninstalls the Helm release. The volumes, credentials Secret
-/// and external Service are kept, so `mqctl install` brings the cluster back with its data. If a
-/// queue with messages could expire in the meantime, you must confirm with the release name.
+/// and external Service are kept, so `mqctl install` brings the cluster back with its data.
+///
+/// If a queue with messages could expire in the meantime, you must confirm with the release name.
 ///
 /// With --purge, mqctl saves the definitions, then deletes all of those too, along with the Secrets
 /// it created for applications. This can't be undone, so you must type the release name or pass
