@@ -163,9 +163,11 @@ fn newer_segment(world: &mut World) {
         printf '\003' | dd of=$file bs=1 seek=5 conv=notrunc status=none; done";
     world.namespace.shell("mq-0", script);
     halt(world, &["mq-0"]);
-    world.namespace.until("doctor names the file", BOOT, |_| {
-        world.mqctl(&["doctor", "mq"]).stdout.contains("or was written by a newer RabbitMQ")
+    world.namespace.until("a whole boot has failed", BOOT, |it| {
+        it.object("pod", "mq-0")["status"]["containerStatuses"][0]["restartCount"] == 2
     });
+    let report = world.mqctl(&["doctor", "mq"]).stdout;
+    assert!(report.contains("or was written by a newer RabbitMQ"), "{report}");
 
     let recover = ["recover", "mq", "--strategy", "auto", "--confirm", "mq"];
     let refusal = ["doesn't know the format of these files", "mqctl explain DAMAGED-DATA"];
