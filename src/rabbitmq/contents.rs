@@ -35,15 +35,24 @@ pub(crate) struct Database {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DurableQueue {
     pub(crate) traits: QueueTraits,
-    /// The ready messages that would survive a restart. For a stream, all messages ever written.
-    /// `None` if the queue didn't respond.
+    /// The messages that would survive a restart, except for unacknowledged ones. For a stream, all
+    /// messages ever written. `None` if the queue didn't respond.
     pub(crate) messages: Option<u64>,
+    /// How many of those are dead letters, which leave as soon as their target takes them.
+    #[serde(skip)]
+    pub(crate) dead_letters: u64,
     pub(crate) has_consumers: bool,
     /// The seconds until its oldest message expires, if that is known.
     pub(crate) expires_in: Option<u64>,
 }
 
 impl DurableQueue {
+    /// The journal can't mark the dead letters, so it leaves them out.
+    pub(crate) fn without_dead_letters(&self) -> Self {
+        let messages = self.messages.map(|all| all.saturating_sub(self.dead_letters));
+        Self { messages, dead_letters: 0, ..self.clone() }
+    }
+
     /// Whether the queue may delete itself, and has no messages to take along.
     pub(crate) fn is_disposable(&self) -> bool {
         self.traits.is_temporary && self.messages == Some(0)
@@ -154,8 +163,17 @@ struct Group {
     #[serde(flatten)]
     traits: QueueTraits,
     names: Vec<String>,
-    /// Messages and consumers. The former is negative if transient messages are unacknowledged.
-    counts: Vec<Option<(i64, u64)>>,
+    counts: Vec<Option<Counts>>,
+}
+
+/// The broker sends these as an array.
+#[derive(Clone, Copy, Deserialize)]
+struct Counts {
+    /// Negative if transient messages are unacknowledged.
+    messages: i64,
+    consumers: u64,
+    #[serde(default)]
+    dead_letters: u64,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -174,8 +192,9 @@ impl From<Answer> for Contents {
                 let name = QueueName { vhost: vhost.clone(), name };
                 let queue = DurableQueue {
                     traits: traits.clone(),
-                    messages: counts.map(|(messages, _)| u64::try_from(messages).unwrap_or(0)),
-                    has_consumers: counts.is_some_and(|(_, consumers)| consumers > 0),
+                    messages: counts.map(|it| u64::try_from(it.messages).unwrap_or(0)),
+                    dead_letters: counts.map_or(0, |it| it.dead_letters),
+                    has_consumers: counts.is_some_and(|it| it.consumers > 0),
                     expires_in: expiries.get(&name).copied(),
                 };
                 queues.insert(name, queue);

@@ -97,6 +97,9 @@ pub(crate) struct QueueFacts {
 pub(crate) struct Depth {
     pub(crate) ready: u64,
     pub(crate) unacked: u64,
+    /// Waiting for a retry, or for their dead-letter target.
+    #[serde(default)]
+    pub(crate) delayed: u64,
     pub(crate) consumers: u64,
     /// The messages that count against `max-length`.
     pub(crate) length: u64,

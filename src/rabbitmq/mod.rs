@@ -200,6 +200,8 @@ pub struct BrokerStatus {
     /// Ready messages in the queues whose leader is on this broker.
     pub ready: Option<u64>,
     pub unacked: Option<u64>,
+    /// Messages in quorum queues that are waiting for a retry, or for their dead-letter target.
+    pub delayed: Option<u64>,
     /// Queues whose leader is on this broker and that have reported their message counts.
     #[serde(skip_serializing)]
     pub counted: Option<u64>,
@@ -289,6 +291,21 @@ pub struct BrokerUser {
 }
 
 impl BrokerStatus {
+    /// `None` unless the broker has booted, and so has written its version's format to its volume.
+    pub(crate) fn version_and_flags(&self) -> Option<versions::BrokerVersion<'_>> {
+        let version = self.version.as_deref().filter(|_| self.running == Some(true))?;
+        Some(versions::BrokerVersion {
+            series: versions::Series::parse(version)?,
+            khepri: self.khepri == Some(true),
+            disabled: self.flags_off.as_deref().unwrap_or_default(),
+        })
+    }
+
+    /// The messages that were counted in the queues whose leader is on this broker.
+    pub(crate) fn messages(&self) -> u64 {
+        [self.ready, self.unacked, self.delayed].into_iter().flatten().fold(0, u64::saturating_add)
+    }
+
     /// Returns whether the response contains everything that a healthy broker must report,
     /// apart from what it lists as unavailable.
     pub fn is_complete(&self) -> bool {

@@ -129,7 +129,17 @@ pub struct QueueCounts {
     pub ready: u64,
     /// Messages that have been delivered but not yet acknowledged.
     pub unacked: u64,
+    /// Messages in a quorum queue that are waiting for a retry, or for their dead-letter target.
+    #[serde(default)]
+    pub delayed: u64,
     pub consumers: usize,
+}
+
+impl QueueCounts {
+    /// Every message that would be lost along with the queue.
+    pub fn total(self) -> u64 {
+        self.ready.saturating_add(self.unacked).saturating_add(self.delayed)
+    }
 }
 
 impl Queue {
@@ -151,13 +161,12 @@ impl Queue {
         self.kind == QueueType::Stream
     }
 
-    /// Ready and unacknowledged messages. `None` without counts, and for a stream, whose count is
-    /// not current.
+    /// `None` without counts, and for a stream, whose count is not current.
     pub fn messages(&self) -> Option<u64> {
         if self.is_stream() {
             return None;
         }
-        self.counts.map(|counts| counts.ready + counts.unacked)
+        self.counts.map(QueueCounts::total)
     }
 
     pub fn state(&self) -> QueueState {
@@ -219,7 +228,7 @@ impl From<ClusterQueues> for QueueOverview {
             queues: persistent.map(Queue::title).collect(),
             replicated: replicated.map(Queue::title).collect(),
             leaderless: leaderless.map(Queue::title).collect(),
-            messages: counts.map(|counts| counts.ready).sum(),
+            messages: counts.map(|counts| counts.ready + counts.delayed).sum(),
         }
     }
 }

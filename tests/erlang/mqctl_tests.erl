@@ -50,7 +50,7 @@ a_message_that_arrives_during_a_count_has_its_expiry_test() ->
              "-module(mqctl_queues).\n",
              "names(_) -> [vhost, delay].\n",
              "type(_) -> classic.\n",
-             "counts(_) -> #{ready => 0, unacked => 0, consumers => 0}.\n",
+             "counts(_) -> #{ready => 0, unacked => 0, delayed => 0, consumers => 0}.\n",
              "-module(mqctl_dead_letters).\n",
              "is_at_most_once(_, _) -> true.\n",
              "-module(mqctl_expiry).\n",

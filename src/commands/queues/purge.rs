@@ -24,7 +24,8 @@ use crate::ui::page::Page;
 
 /// Delete all ready messages in a queue
 ///
-/// The queue, its bindings and its unacknowledged messages are kept. Purged messages aren't
+/// A quorum queue also loses the messages that are waiting for a retry or for their dead-letter
+/// target. The queue, its bindings and its unacknowledged messages are kept. Purged messages aren't
 /// dead-lettered. You must confirm with the release name.
 #[derive(Debug, Args)]
 #[command(mut_args = require_name)]
@@ -49,6 +50,10 @@ fn plan(live: &Live, queue: &LiveQueue) -> Plan {
     let ready = count(depth.ready, "ready message");
     let mut effects =
         vec![format!("{ready} in {name} will be deleted, plus any that arrive before the purge")];
+    if depth.delayed > 0 {
+        let delayed = count(depth.delayed, "message");
+        effects.push(format!("So will {delayed} waiting for a retry or for a dead-letter target"));
+    }
     if depth.unacked > 0 {
         effects.push(format!("{} will be kept", count(depth.unacked, "unacknowledged message")));
     }
@@ -57,7 +62,7 @@ fn plan(live: &Live, queue: &LiveQueue) -> Plan {
         .effects(effects)
         .loses([Loss::MessagesOf(name.clone())])
         .action(Purge { call: messages::purge(name), pod: pod.clone() });
-    let steps = if depth.ready == 0 { Vec::new() } else { vec![step] };
+    let steps = if depth.ready + depth.delayed == 0 { Vec::new() } else { vec![step] };
 
     Plan {
         summary: format!("Purge {name}"),

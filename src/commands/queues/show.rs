@@ -245,7 +245,12 @@ impl<'a> QueueReport<'a> {
             return "unknown (the queue is not responding)".to_owned();
         };
         let size = self.queue.size.map_or("size unknown".to_owned(), |it| format_bytes(it.bytes));
-        format!("{} ready, {} unacknowledged, {size}", format_number(ready), format_number(unacked))
+        let delayed = match self.queue.counts.map_or(0, |counts| counts.delayed) {
+            0 => String::new(),
+            delayed => format!("{} delayed, ", format_number(delayed)),
+        };
+        let [ready, unacked] = [ready, unacked].map(format_number);
+        format!("{ready} ready, {unacked} unacknowledged, {delayed}{size}")
     }
 
     fn disk_lines(&self) -> Vec<String> {

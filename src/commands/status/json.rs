@@ -118,12 +118,14 @@ struct LockHolder<'a> {
     expired: bool,
 }
 
-/// A script could mistake a partial sum for the total, so both are `None` unless every queue was
+/// A script could mistake a partial sum for the total, so all are `None` unless every queue was
 /// counted.
 #[derive(Serialize, JsonSchema)]
 struct MessageTotals {
     ready: Option<u64>,
     unacked: Option<u64>,
+    /// Waiting in a quorum queue for a retry, or for their dead-letter target.
+    delayed: Option<u64>,
 }
 
 impl StatusReport<'_> {
@@ -166,9 +168,10 @@ impl StatusReport<'_> {
             MessageTotals {
                 ready: self.sum(|broker| broker.ready),
                 unacked: self.sum(|broker| broker.unacked),
+                delayed: self.sum(|broker| broker.delayed),
             }
         } else {
-            MessageTotals { ready: None, unacked: None }
+            MessageTotals { ready: None, unacked: None, delayed: None }
         };
 
         StatusDocument {

@@ -315,7 +315,13 @@ impl StatusReport<'_> {
     fn messages(&self) -> Option<String> {
         let ready = self.sum(|broker| broker.ready)?;
         let unacked = self.sum(|broker| broker.unacked)?;
-        let counted = format!("{}   ready {ready}   unacked {unacked}", ready + unacked);
+        let delayed = self.sum(|broker| broker.delayed).unwrap_or(0);
+
+        let mut counted =
+            format!("{}   ready {ready}   unacked {unacked}", ready + unacked + delayed);
+        if delayed > 0 {
+            counted += &format!("   delayed {delayed}");
+        }
 
         Some(match self.uncounted_queues() {
             0 => counted,

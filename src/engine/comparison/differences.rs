@@ -272,6 +272,7 @@ impl<'a> Differences<'a> {
         shortfall: u64,
     ) -> Balance {
         let activity = self.activity;
+        let forwarded = old.dead_letters.saturating_sub(new.dead_letters);
         let rest = shortfall.saturating_sub(activity.deliveries_of(name));
 
         let is_consumed = self.is_consumed(name, old) || new.has_consumers;
@@ -301,7 +302,9 @@ impl<'a> Differences<'a> {
         let is_resumed = self.coverage != Coverage::Watched;
         let may_have_expired_unseen = has_gaps && (may_expire || (is_resumed && expired > 0));
 
-        if has_unknown_reader || activity.anonymous_deliveries() >= needed {
+        if forwarded >= needed.max(1) {
+            Balance::Unclear(InconclusiveReason::Forwarded)
+        } else if has_unknown_reader || activity.anonymous_deliveries() >= needed {
             Balance::Unclear(InconclusiveReason::Consumed)
         } else if expired >= needed || may_have_expired_unseen {
             Balance::Unclear(InconclusiveReason::Expired)

@@ -108,6 +108,8 @@ pub(super) enum InconclusiveReason {
     Consumed,
     #[serde(rename = "possiblyExpired")]
     Expired,
+    #[serde(rename = "possiblyDeadLettered")]
+    Forwarded,
     #[serde(rename = "possiblyOverflowed")]
     Overflowed,
     #[serde(rename = "usedSinceShutdown")]
@@ -258,6 +260,9 @@ impl Comparison {
                 }
                 InconclusiveReason::Expired => {
                     format!("{queues} shrank; the messages may have expired")
+                }
+                InconclusiveReason::Forwarded => {
+                    format!("{queues} shrank; the dead letters may have reached their target")
                 }
                 InconclusiveReason::Overflowed => {
                     format!("{queues} shrank; a length limit may have dropped the messages")

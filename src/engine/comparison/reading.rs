@@ -163,7 +163,7 @@ impl Reading {
         queues.sort_by_key(|(_, queue)| (queue.traits.is_temporary, Reverse(queue.messages)));
         let longest = queues.iter().take(MAX_SAVED_QUEUES).map(|&(name, queue)| SavedQueue {
             id: name.clone(),
-            state: queue.clone(),
+            state: queue.without_dead_letters(),
             pace: self.activity.paces.get(name).copied().unwrap_or(0),
         });
         saved.queues = fitting(longest, usize::MAX);

@@ -167,7 +167,7 @@ impl ChangeRequest<'_> {
             && state.journal.last_backup.is_none()
             && secret.created.zip(claimed).is_some_and(|(created, claimed)| created <= claimed)
             && claimed.is_some_and(|claimed| self.now.duration_since(claimed) < NEW_FOR);
-        let has_messages = next.statuses().any(|it| it.ready > Some(0) || it.unacked > Some(0));
+        let has_messages = next.statuses().any(|it| it.messages() > 0);
 
         has_new_volumes && !has_messages
     }

@@ -88,7 +88,7 @@ expiries(Counted) ->
     Longest = lists:sublist(
                 lists:sort(mqctl_columns:match(
                              Counted,
-                             {{'$1', ['$2', '_']}, [{'>', '$2', 0}], [{{{'-', 0, '$2'}, '$1'}}]})),
+                             {{'$1', ['$2' | '_']}, [{'>', '$2', 0}], [{{{'-', 0, '$2'}, '$1'}}]})),
                 100),
     Now = os:system_time(millisecond),
     [ [hd(mqctl_text:resource_names([amqqueue:get_name(Queue)])), max(Time - Now, 0) div 1000]
@@ -104,8 +104,9 @@ first_expiry(Queue) ->
     mqctl_errors:if_known(Read, null).
 
 
-%% Returns `[Messages, Consumers]` for each responsive queue that this broker leads. Queries the
-%% queues directly, because the statistics are up to five seconds old.
+%% Returns `[Messages, Consumers]` for each responsive queue that this broker leads, followed by how
+%% many of the messages are dead letters, if it can have any. Unacknowledged messages don't count.
+%% Queries the queues directly, because the statistics are up to five seconds old.
 counts_on(Broker, Queues) ->
     Counters = [fun() -> classic_counts(Broker, Queues) end,
                 fun() -> quorum_counts(Broker, Queues) end,
@@ -148,10 +149,16 @@ quorum_counts(Broker, Queues) ->
                   zipwith3,
                   [fun ra:local_query/3,
                    lists:zip(Names, Each(Broker)),
-                   Each(fun rabbit_fifo:query_stat/1),
+                   Each(fun rabbit_fifo:overview/1),
                    Each(2000)]),
-    mqctl_columns:match(lists:zip(Resources, Answers),
-                        {{'$1', {ok, {'_', {'$2', '$3'}}, '_'}}, [], [{{'$1', ['$2', '$3']}}]}).
+
+    Overview = #{num_messages => '$2', num_checked_out => '$3', num_consumers => '$4'},
+    Counts = [{'-', '$2', '$3'}, '$4'],
+    Clause = fun(Pattern, Result) -> {{'$1', {ok, {'_', Pattern}, '_'}}, [], [{{'$1', Result}}]} end,
+    Clauses = [Clause(Overview#{num_discarded => '$5', num_discard_checked_out => '$6'},
+                      Counts ++ [{'+', '$5', '$6'}]),
+               Clause(Overview, Counts)],
+    ets:match_spec_run(lists:zip(Resources, Answers), ets:match_spec_compile(Clauses)).
 
 
 %% For a stream, this is the number of messages ever written, which neither consumers nor retention

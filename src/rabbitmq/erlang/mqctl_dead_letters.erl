@@ -26,7 +26,7 @@ at_risk(#{<<"limit">> := Limit}) ->
                   is_at_most_once(Queue, Settings) ],
 
     Deadline = erlang:monotonic_time(millisecond) + 2000,
-    Rows = [ {messages(Counts), Queue}
+    Rows = [ {mqctl_queues:total(Counts), Queue}
              || {Queue, Settings} <- Unsafe,
                 Counts <- [counts_before(Deadline, Queue)],
                 is_in_use(Counts, Settings) ],
@@ -47,13 +47,9 @@ counts_before(Deadline, Queue) ->
     end.
 
 
-messages(#{ready := Ready, unacked := Unacked}) -> Ready + Unacked;
-messages(null) -> null.
-
-
 %% Any message may have its own TTL, and any consumer may reject one. A queue with a message TTL is
 %% a delay queue even while it's empty.
-is_in_use(#{ready := 0, unacked := 0, consumers := 0}, Settings) ->
+is_in_use(#{ready := 0, unacked := 0, delayed := 0, consumers := 0}, Settings) ->
     is_map_key(<<"message-ttl">>, Settings);
 is_in_use(_Counts, _Settings) -> true.
 

@@ -211,7 +211,7 @@ deletable_queue(#{<<"names">> := [Vhost, Name], <<"inUse">> := InUse} = Entry) -
 %% Stream counts lag by a few seconds, so they can't prove that a stream is unused.
 is_unused(Queue) ->
     mqctl_queues:type(Queue) =/= stream andalso
-    mqctl_queues:counts(Queue) =:= #{ready => 0, unacked => 0, consumers => 0}.
+    mqctl_queues:counts(Queue) =:= #{ready => 0, unacked => 0, delayed => 0, consumers => 0}.
 
 
 refuse(#{<<"description">> := Description}) ->

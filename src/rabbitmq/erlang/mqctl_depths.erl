@@ -132,18 +132,19 @@ ask(Queues, Attempts) ->
 -spec are_empty(map()) -> boolean().
 are_empty(Depths) ->
     [] =:= [ Counts
-             || {#{ready := Ready, unacked := Unacked} = Counts, _} <- maps:values(Depths),
-                Ready + Unacked > 0 ].
+             || {#{ready := Ready, unacked := Unacked, delayed := Delayed} = Counts, _} <- maps:values(Depths),
+                Ready + Unacked + Delayed > 0 ].
 
 
 %% The records of the queues that the selection covers, given the last reading.
 -spec listed(map(), map()) -> #{tuple() => tuple()}.
 listed(#{records := Records, asked := Asked, configured := Configured, idle := Idle}, After) ->
     Unanswered = Asked -- maps:keys(After),
+    Unused = #{ready => 0, unacked => 0, delayed => 0, consumers => 0},
     InUse =
         mqctl_columns:match(maps:to_list(After),
                             {{'$1', {'$2', '_'}},
-                             [{'=/=', '$2', {const, #{ready => 0, unacked => 0, consumers => 0}}}],
+                             [{'=/=', '$2', {const, Unused}}],
                              ['$1']}),
     Active = Unanswered ++ InUse ++ active_in_statistics(),
 
@@ -217,15 +218,16 @@ rows(Queues, Before, After) ->
 
 %% Skips queues that have no statistics yet.
 recent_counts(Names) ->
-    Columns = #{queue => '$1', ready => '$2', unacked => '$3'},
-    Rows = mqctl_metrics:lookup(queue_coarse_metrics, Names, Columns, {{'$1', '$2', '$3'}}),
-    {Measured, _, _} = lists:unzip3(Rows),
+    Columns = #{queue => '$1', ready => '$2', unacked => '$3', messages => '$4'},
+    Delayed = {'-', '$4', {'+', '$2', '$3'}},
+    Rows = mqctl_metrics:lookup(queue_coarse_metrics, Names, Columns, {{'$1', ['$2', '$3', Delayed]}}),
+    {Measured, _} = lists:unzip(Rows),
     CountConsumers = fun(Facts) -> proplists:get_value(consumers, Facts, 0) end,
     Consumers = mqctl_metrics:map_facts(queue_metrics, Measured, CountConsumers),
+
+    Counts = #{ready => '$2', unacked => '$3', delayed => '$4', consumers => '$5'},
     mqctl_columns:match(lists:zip(Rows, Consumers),
-                        {{{'$1', '$2', '$3'}, '$4'},
-                         [],
-                         [{{'$1', #{ready => '$2', unacked => '$3', consumers => '$4'}}}]}).
+                        {{{'$1', ['$2', '$3', '$4']}, '$5'}, [], [{{'$1', Counts}}]}).
 
 
 %% Messages per second, for queues that responded both times.

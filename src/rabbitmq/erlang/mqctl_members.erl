@@ -312,9 +312,8 @@ join(#{<<"peer">> := PeerName}) ->
 %% Joining wipes the broker, and clients may have published to it while it was running alone. An
 %% unresponsive queue may contain messages too.
 require_no_messages() ->
-    IsEmpty = fun(#{ready := 0, unacked := 0}) -> true; (_Counts) -> false end,
     NonEmpty = [ mqctl_queues:title(Queue)
-                 || Queue <- mqctl_queues:shared(), not IsEmpty(mqctl_queues:counts(Queue)) ],
+                 || Queue <- mqctl_queues:shared(), mqctl_queues:total(mqctl_queues:counts(Queue)) =/= 0 ],
     NonEmpty =:= [] orelse
     mqctl_errors:fail("the broker accepted messages while running alone; "
                       "consume or purge them first, starting with `~ts`",

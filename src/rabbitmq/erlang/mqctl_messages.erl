@@ -134,7 +134,7 @@ bytes_to_peek(classic, "3." ++ _) -> 12000000;
 bytes_to_peek(_Type, _Version) -> 200000000.
 
 
-%% Deletes the ready messages.
+%% Deletes all but the unacknowledged messages.
 -spec purge(map()) -> map().
 purge(#{<<"queue">> := Names}) ->
     Queue = lookup(Names),

@@ -23,7 +23,7 @@ inventory(#{<<"user">> := User, <<"prefix">> := Prefix}) ->
       version => list_to_binary(rabbit_misc:version()),
       queues => [ Queue
                   || #{durable := true, name := Name} = Queue <- Queues, not is_reserved(Name) ],
-      transientMessages => lists:sum([ Ready || #{ready := Ready} <- Transient ]),
+      transientMessages => lists:sum([ mqctl_queues:total(Counts) || #{} = Counts <- Transient ]),
       clients => mqctl_errors:if_known(fun() -> mqctl_errors:or_null(Clients) end, null),
       plugins => rabbit_plugins:active(),
       hasMigrationUser => exists(User),

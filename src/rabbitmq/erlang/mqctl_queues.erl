@@ -16,7 +16,8 @@
          members/1,
          current/1,
          declared_size/1,
-         counts/1]).
+         counts/1,
+         total/1]).
 -export([dependents/1,
          is_impaired/2,
          has_opened_files/1,
@@ -25,6 +26,9 @@
          with_room_for_all/1]).
 
 -type queue() :: tuple().
+
+%% A quorum queue's `delayed` messages are waiting for a retry, or for their dead-letter target.
+-type counts() :: #{ready | unacked | delayed | consumers := non_neg_integer()}.
 
 
 -spec list(map()) -> map().
@@ -367,12 +371,12 @@ declared_size(Queue) ->
 
 %% Queries the queue directly, because the statistics lag by a few seconds. Returns `null` if it
 %% doesn't respond.
--spec counts(queue()) -> #{ready := integer(), unacked := integer(), consumers := integer()} | null.
+-spec counts(queue()) -> counts() | null.
 counts(Queue) ->
     case mqctl_errors:tolerate(fun() -> counts(type(Queue), Queue) end) of
-        {Ready, Unacked, Consumers}
-          when is_integer(Ready), is_integer(Unacked), is_integer(Consumers) ->
-            #{ready => Ready, unacked => Unacked, consumers => Consumers};
+        {Ready, Unacked, Total, Consumers} when is_integer(Ready + Unacked + Total + Consumers) ->
+            Delayed = max(Total - Ready - Unacked, 0),
+            #{ready => Ready, unacked => Unacked, delayed => Delayed, consumers => Consumers};
         _ ->
             null
     end.
@@ -381,29 +385,39 @@ counts(Queue) ->
 counts(classic, Queue) ->
     [{_, Ready}, {_, Unacked}, {_, Consumers}] =
         rabbit_amqqueue:info(Queue, [messages_ready, messages_unacknowledged, consumers]),
-    {Ready, Unacked, Consumers};
+    {Ready, Unacked, Ready + Unacked, Consumers};
 counts(quorum, Queue) ->
     %% `rabbit_amqqueue:stat` would report an unresponsive queue as empty.
-    {ok, Ready, Consumers} = rabbit_fifo_client:stat(amqqueue:get_pid(Queue), 5000),
-    {Ready, unacknowledged(Queue), Consumers};
+    Server = amqqueue:get_pid(Queue),
+    {ok, LocalReady, Consumers} = rabbit_fifo_client:stat(Server, 5000),
+
+    %% The query fails while the queue still has the state of an older release.
+    case mqctl_errors:tolerate(fun() -> ra:leader_query(Server, {rabbit_fifo, overview, []}) end) of
+        {ok, {_, #{num_ready_messages := Ready, num_checked_out := Unacked} = Overview}, _} ->
+            {Ready, Unacked, map_get(num_messages, Overview), Consumers};
+        _ ->
+            {Unacked, NotReady} = recent_counts(Queue),
+            {LocalReady, Unacked, LocalReady + NotReady, Consumers}
+    end;
 counts(stream, Queue) ->
     {ok, Messages, Consumers} = rabbit_amqqueue:stat(Queue),
-    {Messages, 0, Consumers}.
+    {Messages, 0, Messages, Consumers}.
 
 
-%% The query fails while the queue still has the state of an older release.
-unacknowledged(Queue) ->
-    {_, Broker} = Server = amqqueue:get_pid(Queue),
-    Query = {rabbit_fifo, query_messages_checked_out, []},
-    case mqctl_errors:tolerate(fun() -> ra:leader_query(Server, Query) end) of
-        {ok, {_, Count}, _} -> Count;
-        _ ->
-            Columns = #{queue => amqqueue:get_name(Queue), unacked => '$1'},
-            Read =
-                fun() -> mqctl_metrics:select(Broker, queue_coarse_metrics, Columns, [], '$1') end,
-            [Recent] = mqctl_errors:if_known(Read, []),
-            Recent
-    end.
+%% The unacknowledged messages, and all that aren't ready, as of a few seconds ago.
+recent_counts(Queue) ->
+    Columns = #{queue => amqqueue:get_name(Queue), ready => '$1', unacked => '$2', messages => '$3'},
+    Result = {{'$2', {'-', '$3', '$1'}}},
+    Broker = amqqueue:qnode(Queue),
+    Read = fun() -> mqctl_metrics:select(Broker, queue_coarse_metrics, Columns, [], Result) end,
+    [Recent] = mqctl_errors:if_known(Read, []),
+    Recent.
+
+
+%% Every message that would be lost along with the queue.
+-spec total(counts() | null) -> non_neg_integer() | null.
+total(#{ready := Ready, unacked := Unacked, delayed := Delayed}) -> Ready + Unacked + Delayed;
+total(null) -> null.
 
 
 %% Merges the arguments (without `x-`) with the policies. For numbers the lower value wins, and

@@ -133,10 +133,9 @@ fact(applications, _) ->
 fact(differingSettings, #{<<"conf">> := Conf, <<"advanced">> := Advanced}) ->
     mqctl_settings:differing(Conf, Advanced);
 fact(largest, #{<<"largest">> := Count}) ->
-    Messages = {'+', '$3', '$4'},
-    Columns = #{queue => {resource, '$1', queue, '$2'}, ready => '$3', unacked => '$4'},
+    Columns = #{queue => {resource, '$1', queue, '$2'}, messages => '$3'},
     Sizes = mqctl_metrics:select(
-              queue_coarse_metrics, Columns, [{'>', Messages, 0}], {{Messages, '$1', '$2'}}),
+              queue_coarse_metrics, Columns, [{'>', '$3', 0}], {{'$3', '$1', '$2'}}),
     [ #{
         vhost => mqctl_text:from_bytes(Vhost),
         name => mqctl_text:from_bytes(Name),
@@ -195,10 +194,10 @@ totals(All) when is_list(All) ->
                                   [{'=/=', '$1', stopped}]),
     Types = lists:map(fun amqqueue:get_type/1, Queues),
     WithMetrics = [rabbit_classic_queue, rabbit_quorum_queue, rabbit_stream_queue],
-    Columns = #{ready => '$1', unacked => '$2'},
-    Read = fun() -> mqctl_metrics:select(queue_coarse_metrics, Columns, [], {{'$1', '$2'}}) end,
+    Columns = #{ready => '$1', unacked => '$2', messages => '$3'},
+    Read = fun() -> mqctl_metrics:select(queue_coarse_metrics, Columns, [], {{'$1', '$2', '$3'}}) end,
     Metrics = mqctl_errors:if_known(queueStatistics, Read, []),
-    {Ready, Unacked} = lists:unzip(Metrics),
+    {Ready, Unacked, Totals} = lists:unzip3(Metrics),
 
     %% A quorum queue has a name and a broker in place of a pid, and a new stream has neither.
     IsLocal = {'orelse', {'andalso', {is_pid, '$1'}, {'=:=', {node, '$1'}, {node}}},
@@ -212,7 +211,8 @@ totals(All) when is_list(All) ->
                                || Type <- WithMetrics ]),
       counted => length(Metrics),
       ready => lists:sum(Ready),
-      unacked => lists:sum(Unacked)
+      unacked => lists:sum(Unacked),
+      delayed => max(lists:sum(Totals) - lists:sum(Ready) - lists:sum(Unacked), 0)
      };
 totals(_NotRunning) ->
     #{}.

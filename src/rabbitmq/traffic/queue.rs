@@ -119,7 +119,7 @@ impl QueueTraffic {
     }
 
     pub fn messages(&self) -> u64 {
-        self.counts.map_or(0, |counts| counts.ready + counts.unacked)
+        self.counts.map_or(0, QueueCounts::total)
     }
 
     /// Messages per second. Negative while the queue is draining.

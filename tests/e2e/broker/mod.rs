@@ -308,13 +308,17 @@ fn queues(caller: &Caller<'_>) {
     let node = caller.node();
     let expected = [("Grüße 中", "classic"), ("quorum", "quorum"), ("stream", "stream")];
     assert_eq!(listed, expected.map(|(name, kind)| json!([name, kind, node, true])));
-    assert_eq!(cluster["queues"][1]["counts"], json!({"ready": 5, "unacked": 0, "consumers": 0}));
+    assert_eq!(
+        cluster["queues"][1]["counts"],
+        json!({"ready": 5, "unacked": 0, "delayed": 0, "consumers": 0})
+    );
 
     let contents = caller.call(Function::ReadContents, json!({}));
     let groups = contents["groups"].as_array().unwrap().iter();
     let counts: Vec<Value> = groups.map(|group| json!([group["names"], group["counts"]])).collect();
-    let expected = [("Grüße 中", 2), ("quorum", 5), ("stream", 3)];
-    assert_eq!(counts, expected.map(|(name, messages)| json!([[name], [[messages, 0]]])));
+    let expected =
+        [("Grüße 中", json!([2, 0])), ("quorum", json!([5, 0, 0])), ("stream", json!([3, 0]))];
+    assert_eq!(counts, expected.map(|(name, counts)| json!([[name], [counts]])));
     let activity = caller.call(Function::SampleActivity, json!({}));
     assert!(activity[0]["openedConnections"].as_u64() >= Some(3), "{activity}");
 

@@ -19,6 +19,7 @@ use client::{BYSTANDER, Client, EXCHANGE, properties, routing_key};
 mod client;
 mod delays;
 mod fresh_publish;
+mod hidden;
 mod limits;
 mod origins;
 
@@ -39,6 +40,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("no dead-letter cycle", KHEPRI, fresh_publish::no_dead_letter_cycle),
         test("transient messages", MNESIA, fresh_publish::transient_messages_stay_safe),
         test("delayed messages", MNESIA, delays::survive_a_restart),
+        test("hidden messages", KHEPRI, hidden::are_counted),
         test("forged origins", KHEPRI, origins::forged_origins_get_nothing),
         test("more memory for a full broker", MNESIA, limits::more_memory_for_a_full_broker),
         test("mixed sizes", KHEPRI, limits::mixed_sizes),

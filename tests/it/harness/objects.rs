@@ -146,7 +146,7 @@ pub fn broker_status(pod: &str) -> Value {
         "node": node(pod), "running": true, "version": "4.3.8", "khepri": true,
         "members": members, "up": members, "alarms": [],
         "memory": 310 << 20, "memoryLimit": 1_u64 << 30, "diskFree": 6_600_000_000_u64, "uptime": 187_440,
-        "queues": 35, "leaders": 12, "ready": 400, "unacked": 4, "cookie": "COOKIE", "login": "LOGIN",
+        "queues": 35, "leaders": 12, "ready": 400, "unacked": 4, "delayed": 0, "cookie": "COOKIE", "login": "LOGIN",
     })
 }
 

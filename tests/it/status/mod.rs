@@ -63,6 +63,7 @@ fn prints_the_status_as_json() {
       "lastBackup": null,
       "lockedBy": null,
       "messages": {
+        "delayed": 0,
         "ready": 1200,
         "unacked": 12
       },
@@ -71,6 +72,7 @@ fn prints_the_status_as_json() {
           "broker": {
             "alarms": [],
             "authBackends": null,
+            "delayed": 0,
             "diskFree": 6600000000,
             "flagsOff": null,
             "khepri": true,
@@ -256,7 +258,7 @@ fn shows_a_dash_for_unknown_numbers() {
     let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(4).json();
     assert_eq!(
         (&json["queues"], &json["messages"]),
-        (&json!(null), &json!({"ready": null, "unacked": null}))
+        (&json!(null), &json!({"ready": null, "unacked": null, "delayed": null}))
     );
 }
 

@@ -163,7 +163,7 @@ fn messages_left_behind(snapshot: &Snapshot) -> Option<String> {
     let broker = snapshot.running().next()?;
     let status = broker.status()?;
 
-    let held = match status.ready.unwrap_or(0) + status.unacked.unwrap_or(0) {
+    let held = match status.messages() {
         0 => String::new(),
         messages => format!(", including {}", count(messages, "message")),
     };
