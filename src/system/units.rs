@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use jiff::fmt::friendly::{Spacing, SpanPrinter};
 use serde::{Serialize, Serializer};
+use serde_json::Value;
 
 use super::parse_error::{ParseError, expected};
 
@@ -104,6 +105,15 @@ pub fn parse_thousandths(text: &str) -> Option<u128> {
     let amount = digits.checked_mul(factor)?;
     let scale = 10_u128.checked_pow(exponent.unsigned_abs())?;
     if exponent < 0 { Some(amount.div_ceil(scale)) } else { amount.checked_mul(scale) }
+}
+
+/// Whether both are the same Kubernetes quantity, such as `2048Mi` and `2Gi`, or `1` and `1000m`.
+pub(crate) fn is_same_quantity(one: &Value, other: &Value) -> bool {
+    let [one, other] = [one, other].map(|quantity| match quantity {
+        Value::String(text) => parse_thousandths(text),
+        number => parse_thousandths(&number.to_string()),
+    });
+    one.is_some() && one == other
 }
 
 /// Parses any Kubernetes quantity into bytes, rounding up. Kubernetes stores `1.1Gi` as

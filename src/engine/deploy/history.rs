@@ -17,6 +17,7 @@ use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
 use crate::live::deployed::Deployed;
+use crate::system::units::is_same_quantity;
 use crate::system::yaml;
 use crate::text::plurals::named;
 use crate::text::text;
@@ -54,9 +55,9 @@ pub(super) fn declare_hotfix(
     };
 
     let paths: BTreeSet<String> = before.keys().chain(current.keys()).cloned().collect();
-    let edited = paths.into_iter().filter(|path| before.get(path) != current.get(path));
+    let edited = paths.into_iter().filter(|path| !is_same(path, &before, &current));
     let (kept, undone): (Vec<_>, Vec<_>) =
-        edited.partition(|path| desired.get(path) == current.get(path));
+        edited.partition(|path| is_same(path, &desired, &current));
 
     // The values themselves may be secret. The step's diff shows what's safe to show.
     let what = if !undone.is_empty() {
@@ -77,6 +78,15 @@ pub(super) fn declare_hotfix(
     ]);
     step.needs_release_name = Some("this undoes somebody else's change");
     Ok(true)
+}
+
+fn is_same(path: &str, one: &Settings, other: &Settings) -> bool {
+    match (one.get(path), other.get(path)) {
+        (Some(one), Some(other)) if path.contains("resources.") || path.ends_with("size") => {
+            one == other || is_same_quantity(one, other)
+        }
+        (one, other) => one == other,
+    }
 }
 
 fn settings(values: &Value, objects: &[Value], target: &Target) -> Settings {

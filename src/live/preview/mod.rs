@@ -28,6 +28,7 @@ pub(crate) use refusal::refused;
 
 pub(crate) mod admission;
 pub(crate) mod chart_match;
+mod edits;
 mod install;
 pub(crate) mod profile_objects;
 mod public;
@@ -60,6 +61,9 @@ pub struct FieldConflict {
     pub field: String,
     /// The field manager, such as `kubectl-patch`.
     pub manager: String,
+    /// False if the field is as Helm deployed it, or as it's about to.
+    #[serde(skip)]
+    pub is_edited: bool,
 }
 
 /// Fetches both Helm manifests and the brokers' status in parallel, then validates the new objects
@@ -122,6 +126,19 @@ pub(crate) fn preview(
 
     let rendered = with_stateful_sets(&public.unwrap_or(rendered));
     let deployed = with_stateful_sets(&yaml::parse_documents(&next.previous));
+    if let Some(live) = live {
+        let [before, after] = [&deployed, &rendered].map(|objects| {
+            let is_ours =
+                |it: &&Value| is_stateful_set(it) && objects::name(it) == target.stateful_set;
+            objects.iter().find(is_ours).unwrap_or(&Value::Null)
+        });
+        for conflict in &mut foreign {
+            conflict.is_edited = edits::undoes_edit(&conflict.field, &live.manifest, before, after);
+            changes.restarts_pods |=
+                conflict.is_edited && conflict.field.starts_with(".spec.template.");
+        }
+    }
+
     let preview = UpgradePreview { changes, foreign, keeps_old_field, rendered, deployed, objects };
     Ok((preview, broker_replies))
 }

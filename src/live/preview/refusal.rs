@@ -84,6 +84,7 @@ pub(super) fn parse_conflicts(stderr: &str) -> Vec<FieldConflict> {
             conflicts.push(FieldConflict {
                 field: field.trim().to_owned(),
                 manager: manager.to_owned(),
+                is_edited: true,
             });
         }
     }

@@ -16,6 +16,7 @@ pub(super) fn tests() -> Vec<Test> {
     vec![
         Test::new("drift: users and policies of the brokers", brokers).long(),
         Test::new("drift: objects changed outside", || objects(Helm::Four)),
+        Test::new("drift: a hotfix with kubectl", hotfix).long(),
         Test::new("drift: settings on a chart without a checksum, stable", settings).long(),
     ]
 }
@@ -82,6 +83,38 @@ fn brokers() {
     assert!(upgrade.stderr.contains("Imported and verified definitions"), "{}", upgrade.summary());
     assert_told(&world, &[]);
     world.assert_healthy();
+}
+
+/// Somebody raised the memory limit during an alarm, and a pipeline has an unrelated change.
+fn hotfix() {
+    let mut world = World::new("drift: hotfix", Helm::Four, KHEPRI, 1);
+    world.install();
+    let limit = |world: &World| {
+        let pod = world.namespace.object("pod", POD);
+        pod["spec"]["containers"][0]["resources"]["limits"]["memory"].clone()
+    };
+    let raise_limit = |world: &World| {
+        let set = ["set", "resources", "statefulset/mq", "-c", "rabbitmq", "--limits=memory=2Gi"];
+        world.namespace.kubectl(&set);
+        world.namespace.kubectl(&["rollout", "status", "statefulset/mq", "--timeout=5m"]);
+    };
+    let original = limit(&world);
+
+    raise_limit(&world);
+    world.set_field("/values/service", json!({"labels": {"team": "shop"}}));
+    let plan = ["undoes somebody else's change", "Restarts", "on a trial broker", "Roll out"];
+    world.mqctl(&["install", NAME, "--yes"]).expect(64).assert_stderr(&plan);
+    assert_eq!(limit(&world), "2Gi");
+
+    world.mqctl(&["install", NAME, "--confirm", NAME]).expect(0);
+    assert_eq!(limit(&world), original);
+    world.assert_healthy();
+
+    // The same quantity in the profile keeps the hotfix.
+    raise_limit(&world);
+    world.set_field("/values/resources/limits/memory", json!("2048Mi"));
+    world.mqctl(&["install", NAME, "--yes"]).expect(0);
+    assert_eq!(limit(&world), "2Gi");
 }
 
 /// The next upgrade restores the Service and the published names without restarting pods.

@@ -128,6 +128,19 @@ fn a_pipeline_does_not_run_only_to_undo_a_kubectl_edit() {
 }
 
 #[test]
+fn another_change_undoes_no_kubectl_edit_either() {
+    for (manager, exit_code) in [("kubectl-edit", 64), ("kubectl-rollout", 0), ("reloader", 0)] {
+        let world = installed_with("");
+        world.object("next", &json!({"manifest": DEPLOYED_MANIFEST.replace("512Mi", "1Gi")}));
+        let conflict = format!(
+            r#"error: Apply failed with 1 conflict: conflict with "{manager}" using v1: .data.x"#
+        );
+        world.write("cluster/dry-run.ConfigMap", &conflict);
+        world.run(&UPGRADE).assert_exit(exit_code);
+    }
+}
+
+#[test]
 fn a_failed_revision_counts_only_where_it_was_applied() {
     // The API server accepted the ConfigMap and the new Service, but not the larger volumes.
     let failed = DEPLOYED_MANIFEST.replace("= 60", "= 50").replace("8Gi", "16Gi") + SERVICE;

@@ -336,7 +336,7 @@ fn takes_ownership_of_fields_except_in_the_statefulset() {
         "cluster/dry-run.ConfigMap",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using v1: .data.x\n",
     );
-    let run = world.run(&RECREATE).assert_exit(0);
+    let run = world.run(&[&RECREATE[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
     let taken: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     let kinds: Vec<&Value> =
         taken["items"].as_array().unwrap().iter().map(|object| &object["kind"]).collect();

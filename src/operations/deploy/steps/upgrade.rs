@@ -4,6 +4,8 @@
 use super::{distribution, reconfigure};
 use crate::engine::{Step, Verb};
 use crate::kube::kubectl;
+use crate::live::preview::FieldConflict;
+use crate::live::state::ClusterState;
 use crate::operations::definitions::backup::{backup_step, precautionary_step};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::{khepri_migration, object_changes};
@@ -39,12 +41,27 @@ pub(crate) fn reset_fields(change: &ReleaseChange<'_>, is_only_change: bool) -> 
         .notes(preview.foreign.iter().map(object_changes::conflict_line))
         .run(kubectl::reclaim_fields("helm", &change.release.target, preview.objects.clone()));
 
-    // Nobody has asked for a change, and the edit may be what keeps the brokers running.
-    if is_only_change && !change.state.is_outage() {
+    // The edit may be what keeps the brokers running. If nobody has asked for a change, that also
+    // goes for the edits of other programs.
+    let mut edits = preview.foreign.iter().filter(|conflict| conflict.is_edited);
+    let needs_name = edits.any(|edit| is_only_change || is_hotfix(edit, change.state));
+    if needs_name && !change.state.is_outage() {
         step.effects.push("To keep an edit, make the same change in the profile".into());
         step.needs_release_name = Some("this undoes somebody else's change");
     }
     Some(step)
+}
+
+fn is_hotfix(edit: &FieldConflict, state: &ClusterState) -> bool {
+    // mqctl itself uses kubectl for these while it stops, scales or recovers a release.
+    let journal = &state.journal;
+    let is_busy = journal.operation.is_some()
+        || journal.recovery.is_some()
+        || journal.size_before_shutdown.is_some();
+    let is_own = is_busy
+        && (edit.field == ".spec.replicas" || edit.field.starts_with(".spec.updateStrategy"));
+
+    edit.manager.starts_with("kubectl") && edit.manager != "kubectl-rollout" && !is_own
 }
 
 /// Enables all stable feature flags. This always follows a change, since a new version may bring
