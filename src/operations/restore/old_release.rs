@@ -1,5 +1,5 @@
-//! The release that a restore replaces. Its volumes and Helm revision are kept until the message
-//! counts match, so that `mqctl abandon` can bring it back.
+//! The release that a restore replaces. Its volumes are kept, because they hold everything that was
+//! published since the backup. Until the message counts match, `mqctl abandon` can bring it back.
 
 use anyhow::Result;
 
@@ -11,7 +11,7 @@ use crate::engine::{Danger, Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
-use crate::kube::objects::{self, Kind};
+use crate::kube::objects;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::Live;
@@ -113,7 +113,7 @@ fn retain_existing(
 }
 
 fn missing_permission(release: &Release) -> Failure {
-    let message = "mqctl keeps the old volumes until a restore succeeds, but you are not allowed to \
+    let message = "a restore keeps the old volumes, but you are not allowed to \
          get and patch PersistentVolumes";
     Failure::before_changes(ErrorKind::PermissionDenied, message)
         .code(ErrorCode::Rights)
@@ -121,18 +121,30 @@ fn missing_permission(release: &Release) -> Failure {
         .hint(give_up_hint(release))
 }
 
-fn require_quota(context: &Context, release: &Release, live: &Live, kept: &Kept) -> Result<()> {
+fn require_quota(
+    context: &Context,
+    release: &Release,
+    live: &Live,
+    kept: &Kept,
+    spare: &[BrokerVolume],
+) -> Result<()> {
     let is_kept = |claim: &VolumeClaim| kept.volumes.contains(&BrokerVolume::new(claim));
     let (set_aside, deleted): (Vec<_>, Vec<_>) = live.claims.iter().cloned().partition(is_kept);
 
     let outcome = quota::require_room_to_replace(&context.tools, release, &deleted, &set_aside);
     outcome.map_err(|error| match error.downcast::<Failure>() {
         Ok(mut failure) if !set_aside.is_empty() => {
-            failure.message += ", because the old ones are kept until the restore succeeds";
+            failure.message += ", because the old ones are kept";
 
             // Drop the code, or the hints would be replaced with advice to use smaller volumes.
             failure.code = None;
-            failure.hint(give_up_hint(release)).into()
+            if spare.is_empty() {
+                return failure.hint(give_up_hint(release)).into();
+            }
+            let delete = delete_command(&release.target, spare);
+            failure
+                .hint(delete.comment("or delete the volumes from an earlier restore or move"))
+                .into()
         }
         Ok(failure) => failure.into(),
         Err(error) => error,
@@ -150,8 +162,8 @@ pub(crate) struct OldRelease {
     /// What `mqctl abandon` needs. `None` if there is no data to go back to.
     pub(super) record: Option<ReplacedRelease>,
     pub(super) kept: Kept,
-    /// The claims to delete once the restore succeeds.
-    obsolete: Vec<String>,
+    /// How many of the old volumes are kept.
+    old_volumes: usize,
     /// Old volumes that an earlier run already set aside.
     pub(super) already_aside: Vec<BrokerVolume>,
 }
@@ -185,43 +197,34 @@ impl OldRelease {
             recorded.filter_map(|name| volumes.find(name)).cloned().collect();
         already_aside.retain(|volume| !volumes.in_place.contains(volume));
 
-        let all = already_aside.iter().chain(&volumes.in_place);
-        let obsolete = all.map(BrokerVolume::old_claim).collect();
-
+        let old_volumes = already_aside.len() + volumes.in_place.len();
         let helm_history = record.as_ref().is_some_and(|record| record.revision.is_some());
         let kept = Kept { volumes: volumes.in_place, helm_history };
-        require_quota(context, release, live, &kept)?;
-        Ok(Self { record, kept, obsolete, already_aside })
+
+        // The volumes that `abandon` would return to can't make room.
+        let mut spare = volumes.set_aside;
+        spare.retain(|volume| !already_aside.contains(volume));
+        require_quota(context, release, live, &kept, &spare)?;
+        Ok(Self { record, kept, old_volumes, already_aside })
     }
 
     /// For a resumed restore whose new volumes already hold the data.
-    pub(crate) fn fetch_recorded(context: &Context, live: &Live) -> Result<Self> {
+    pub(crate) fn recorded(live: &Live) -> Self {
         let record = live.journal.replaced.clone();
-
-        let mut obsolete = Vec::new();
-        if let Some(record) = &record {
-            let mut claims = volumes::fetch_old_claims(context, live.target())?;
-            claims.retain(|claim| record.volumes.contains(&claim.spec.volume_name));
-            obsolete.extend(claims.into_iter().map(|claim| claim.metadata.name));
-        }
-        Ok(Self { record, kept: Kept::default(), obsolete, already_aside: Vec::new() })
+        let old_volumes = record.as_ref().map_or(0, |record| record.volumes.len());
+        Self { record, kept: Kept::default(), old_volumes, already_aside: Vec::new() }
     }
 
     /// This step must run after the messages are counted.
-    pub(super) fn delete_volumes(&self) -> Option<Step> {
-        if self.obsolete.is_empty() {
+    pub(super) fn leave(&self) -> Option<Step> {
+        if self.old_volumes == 0 {
             return None;
         }
 
-        let volumes = count(self.obsolete.len(), "old volume");
-        let step = Step::destroys(
-            Danger::DeletesData,
-            Verb::DELETE,
-            volumes,
-            "only if no messages are missing",
-        )
-        .action(DeleteOldVolumes(self.obsolete.clone()));
-        Some(step)
+        let detail = format!("keeps {}", count(self.old_volumes, "old volume"));
+        let step =
+            Step::destroys(Danger::SwitchesData, Verb::SWITCH, "to the restored data", detail);
+        Some(step.action(EndWayBack))
     }
 }
 
@@ -256,31 +259,22 @@ fn describe(
     })
 }
 
+/// From here on, `mqctl abandon` no longer returns to the old volumes.
 #[derive(Debug)]
-struct DeleteOldVolumes(Vec<String>);
+struct EndWayBack;
 
-impl DeleteOldVolumes {
-    fn delete(&self, target: &Target) -> Op {
-        let claims: Vec<_> =
-            self.0.iter().map(|name| Kind::PersistentVolumeClaim.named(name)).collect();
-        kubectl::delete(target, &claims)
-    }
-}
-
-impl Task for DeleteOldVolumes {
-    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.delete(target)]
+impl Task for EndWayBack {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         if run.report.output::<CountComparison>().has_losses() {
-            run.done_message =
-                Some("Kept the old volumes, because messages are missing".to_owned());
+            run.done_message = Some("Kept the way back, because messages are missing".to_owned());
             return Ok(());
         }
 
         let target = &run.plan.target;
-        run.require(self.delete(target).command())?;
         run.record(&target.release, &|journal| journal.replaced = None)
     }
 }
@@ -310,7 +304,7 @@ fn try_to_report(context: &Context, release: &Release) -> Result<()> {
     let query = StateQuery { asks_helm: false, ..StateQuery::new(release, &[]) };
     let live = Live::observe(&context.tools, &query)?;
     let Some(replaced) = &live.journal.replaced else {
-        let warning = "volumes from an earlier restore or move still exist. To delete them: ";
+        let warning = "the volumes that a restore or a move replaced are kept. To delete them: ";
         output::print_warning(text![warning, delete_command(target, &kept)]);
         return Ok(());
     };

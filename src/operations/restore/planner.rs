@@ -88,7 +88,7 @@ impl RestorePlanner<'_> {
         steps.extend(self.fill_volumes(note));
         steps.extend(self.start(old, 0));
         steps.push(counts::compare(self.backup));
-        steps.extend(old_release.delete_volumes());
+        steps.extend(old_release.leave());
         steps.push(self.finish(note));
 
         // The rest is an ordinary installation.
@@ -119,7 +119,7 @@ impl RestorePlanner<'_> {
         let running = state.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
         let mut steps = self.start(state, running);
         steps.push(counts::compare(self.backup));
-        steps.extend(old_release.delete_volumes());
+        steps.extend(old_release.leave());
         steps.push(self.finish(note));
         let wait = Step::reads(Verb::WAIT_FOR, "all brokers", "").wait(Condition::AllReady);
         steps.push(wait.done("All brokers are ready"));
@@ -140,8 +140,8 @@ impl RestorePlanner<'_> {
             Step::changes(Verb::RECORD, "the restore", "so that it can be resumed or abandoned");
         if replaced.is_some() {
             step.warnings.push(text![
-                "the old volumes are kept until the message counts match. Until then, you \
-                 can bring the old cluster back with ",
+                "the old volumes are kept until you delete them. Until the message counts match, \
+                 you can bring the old cluster back with ",
                 mqctl!["abandon", self.release.profile.name]
             ]);
         }

@@ -34,12 +34,12 @@ fn outline(world: &World, args: &[&str]) -> String {
     let line = |step: &Value| format!("{} {}\n", step["impact"], step["title"]).replace('"', "");
 
     let lines = plan["steps"].as_array().unwrap().iter().map(line);
-    let words = ["trial", "volume", "Helm", "'s data", "Count", "Stop prodmq-0", "brokers"];
+    let words = ["trial", "volume", "Helm", " data", "Count", "Stop prodmq-0", "brokers"];
     lines.filter(|line| words.iter().any(|word| line.contains(word))).collect()
 }
 
 #[test]
-fn a_restore_deletes_the_old_volumes_only_after_the_count() {
+fn a_restore_keeps_the_old_volumes() {
     assert_snapshot!(outline(&with_bound_volumes(), &RESTORE), @"
     changes Start a trial pod
     changes Stop prodmq-0
@@ -51,7 +51,7 @@ fn a_restore_deletes_the_old_volumes_only_after_the_count() {
     changes Restore prodmq-1's data
     changes Restore prodmq-2's data
     reads Count the messages
-    destroys Delete 3 old volumes
+    destroys Switch to the restored data
     waits Wait for 3 brokers to start
     ");
 }
@@ -109,7 +109,7 @@ fn another_change_ends_the_way_back() {
 
 #[test]
 fn a_second_attempt_keeps_the_way_back_to_the_original_volumes() {
-    let deleted_at_the_end = |since: &str| {
+    let plan = |since: &str| {
         let world = with_bound_volumes();
         let mut claim = objects::claim("data-prodmq-0-old-12345");
         claim["spec"]["volumeName"] = "original".into();
@@ -117,9 +117,9 @@ fn a_second_attempt_keeps_the_way_back_to_the_original_volumes() {
 
         let replaced = json!({"backup": backup_note(), "since": since, "volumes": ["original"]});
         world.record("replaced", &replaced);
-        outline(&world, &RESTORE)
+        world.run(&[&RESTORE[..], &["--dry-run"]].concat()).assert_exit(0).stdout
     };
 
-    assert!(deleted_at_the_end("2100-01-01T00:00:00Z").contains("Delete 4 old volumes"));
-    assert!(deleted_at_the_end("2020-01-01T00:00:00Z").contains("Delete 3 old volumes"));
+    assert!(plan("2100-01-01T00:00:00Z").contains("keeps 4 old volumes"));
+    assert!(plan("2020-01-01T00:00:00Z").contains("keeps 3 old volumes"));
 }

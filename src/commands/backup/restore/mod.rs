@@ -38,7 +38,7 @@ mod saved_profile;
 /// profile, that's restored too. mqctl then checks the cluster's health and each queue's message
 /// count, and exits with 3 if messages are missing. If interrupted, rerun the command to resume.
 ///
-/// An existing release's volumes are deleted only after the counts match. Until then, `mqctl
+/// An existing release's volumes are kept until you delete them. Until the counts match, `mqctl
 /// abandon` brings back the old cluster. To replace a release or use the backup's profile, you must
 /// type the release name or pass --confirm.
 #[derive(Debug, Args)]
@@ -91,9 +91,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         && state.stateful_set.is_some()
     {
         let mut plan = match progress.stage {
-            RestoreStage::Filled => {
-                restore.resume(&state, &OldRelease::fetch_recorded(context, &state)?, progress)
-            }
+            RestoreStage::Filled => restore.resume(&state, &OldRelease::recorded(&state), progress),
             _ => Plan::new("backup restore", release, &state, Vec::new()),
         };
         if let Some(saved) = &saved_profile {

@@ -58,6 +58,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("kills", builtin(KHEPRI, 1), failures::kills).long(),
         test("pods that can't start", builtin(KHEPRI, 1), old_release::pods_that_cannot_start)
             .long(),
+        test("old volumes are kept", builtin(KHEPRI, 1), old_release::keeps_old_volumes).long(),
         test("abandon after kills", builtin(KHEPRI, 1), old_release::abandon_after_kills).long(),
         test(
             "abandon after missing messages, operator",

@@ -102,6 +102,21 @@ pub(super) fn abandon_after_kills(release: &mut Release) {
     assert_is_back(release, &volumes);
 }
 
+/// Only the old volume has the messages that were published after the backup.
+pub(super) fn keeps_old_volumes(release: &mut Release) {
+    let world = &release.world;
+    world.mqctl(&CREATE).expect(0);
+    let old = volumes(world).remove(0);
+
+    let restored = world.mqctl(&RESTORE).expect(0);
+    assert!(volumes(world).contains(&old) && volumes(world).len() == 2, "{}", restored.summary());
+
+    let delete = restored.stderr.lines().find(|line| line.contains(" delete pvc "));
+    World::run(&mut shell(world, delete.expect("a command").trim())).expect(0);
+    assert!(!volumes(world).contains(&old));
+    world.assert_healthy();
+}
+
 /// The backup claims to have more messages than it does.
 pub(super) fn abandon_after_missing_messages(release: &mut Release) {
     let Release { world, ledger, .. } = &*release;
@@ -120,7 +135,7 @@ pub(super) fn abandon_after_missing_messages(release: &mut Release) {
     world.namespace.kubectl(&["delete", "pvc", &world.claim(0), "--wait=false"]);
     world.mqctl(&["restart", NAME, "--yes"]).expect(78).assert_stderr(&["deleted PVC"]);
 
-    let restored = world.mqctl(&RESTORE).expect(3).assert_stderr(&["Kept the old volumes"]);
+    let restored = world.mqctl(&RESTORE).expect(3).assert_stderr(&["Kept the way back"]);
     world.mqctl(&["abandon", NAME, "--yes"]).expect(64);
     let abandoned = follow(world, &restored.stderr, "hint: mqctl abandon");
 
