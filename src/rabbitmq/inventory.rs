@@ -6,10 +6,11 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::broker::{self, Function};
-use super::queues::{COUNT_LIMIT, Queue};
+use super::queues::{COUNT_LIMIT, Queue, QueueCounts};
 use super::shovels::{PREFIX, Shovel, USER};
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec};
+use crate::text::plurals::{count, named};
 use crate::text::printable;
 
 /// A client connection to any broker, over any protocol. Migration shovels don't count as clients.
@@ -75,6 +76,25 @@ impl ClusterInventory {
         self.queues.iter().filter(|queue| queue.is_stream()).map(Queue::title).collect()
     }
 
+    /// The messages that a shovel can't move, if any, such as "100 messages in the stream `audit`".
+    /// A stream that wasn't counted may have some.
+    pub fn immovable(&self) -> Option<String> {
+        let mut parts = Vec::new();
+        for stream in self.queues.iter().filter(|queue| queue.is_stream()) {
+            let messages = match stream.counts.map(QueueCounts::total) {
+                Some(0) => continue,
+                Some(messages) => count(messages, "message"),
+                None => "an unknown number of messages".to_owned(),
+            };
+            parts.push(format!("{messages} in the stream {}", stream.id()));
+        }
+        if self.transient_messages > 0 {
+            let messages = count(self.transient_messages, "message");
+            parts.push(format!("{messages} in transient or exclusive queues"));
+        }
+        (!parts.is_empty()).then(|| named(&parts))
+    }
+
     /// Returns the queues whose leader didn't report a message count.
     pub fn unresponsive_queues(&self) -> Vec<String> {
         self.transferable_queues()
@@ -91,8 +111,7 @@ impl ClusterInventory {
             .collect()
     }
 
-    /// Returns the number of ready and unacknowledged messages in all queues that a shovel can
-    /// empty.
+    /// Returns the number of messages in all queues that a shovel can empty.
     pub fn messages(&self) -> u64 {
         self.transferable_queues().filter_map(Queue::messages).sum()
     }

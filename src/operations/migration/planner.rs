@@ -100,7 +100,8 @@ pub fn migrate(input: MigrationInput<'_>) -> anyhow::Result<Plan> {
     preparation.extend(input.install.steps.iter().cloned());
 
     let import = import_definitions(&input);
-    if !input.has_work_left() && preparation.is_empty() && import.is_none() {
+    let is_complete = !input.has_work_left() && input.old_inventory.immovable().is_none();
+    if is_complete && preparation.is_empty() && import.is_none() {
         return Ok(plan(input, Vec::new()));
     }
 
@@ -116,6 +117,7 @@ pub fn migrate(input: MigrationInput<'_>) -> anyhow::Result<Plan> {
     if input.has_work_left() {
         steps.push(finish(&input));
     }
+    steps.extend(count_left_behind(&input));
     Ok(plan(input, steps))
 }
 
@@ -133,6 +135,14 @@ fn select_queues<'a>(input: &MigrationInput<'a>) -> Selection<'a> {
         }
     }
     selection
+}
+
+/// An empty stream may get messages while the migration runs.
+fn count_left_behind(input: &MigrationInput<'_>) -> Option<Step> {
+    let old = input.old_inventory;
+    let step = Step::reads(Verb::COUNT, "the messages that can't be moved", "");
+    (!old.streams().is_empty() || old.immovable().is_some())
+        .then(|| step.action(input.check(TransferStage::LeftBehind)))
 }
 
 fn count_messages(input: &MigrationInput<'_>) -> Step {
@@ -418,12 +428,17 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
     let summary = "Retire the release, keeping its volumes, Secret and profile".to_owned();
     let mut plan = Plan { command: "migrate", summary, ..deletion };
     let name = &profile.name;
+    let left_behind = check.and_then(|check| check.old.immovable());
     if let Some(live) = &profile.discovered {
         "Retire the release without deleting any objects or volumes".clone_into(&mut plan.summary);
         plan.next_steps.push(text![format!(
             "{name} is retired. {} still exists; remove it with the tool that installed it.",
             live.object()
         )]);
+    } else if left_behind.is_some() {
+        plan.next_steps.truncate(1);
+        plan.next_steps
+            .push(format!("{name} is retired. Its volumes still hold its streams.").into());
     } else {
         plan.next_steps.truncate(1);
         plan.next_steps.push(text![
@@ -434,15 +449,20 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
     }
 
     let Some(RetirementCheck { transfer, old, new, services }) = check else { return plan };
-    let mut first = vec![
-        Step::reads(
-            Verb::COUNT,
-            "the messages",
-            format!("{name} must have no messages or clients"),
-        )
-        .action(transfer.clone())
-        .done(format!("{name} has no messages left")),
-    ];
+    let detail = format!("{name} must have no messages or clients");
+    let mut count = Step::reads(Verb::COUNT, "the messages", detail).action(transfer.clone());
+    if let Some(messages) = left_behind {
+        count.effects.push(text![
+            format!("{name} still has "),
+            Text::volatile(messages),
+            ". Streams stay on its volumes, and the other queues are lost"
+        ]);
+        count.needs_release_name = Some("this leaves messages behind");
+    } else {
+        count = count.done(format!("{name} has no messages left"));
+    }
+
+    let mut first = vec![count];
     if has_shovels(old, Some(new)) {
         let step = Step::changes(Verb::DELETE, "the shovels", "and their user");
         first.push(delete_shovels(step, &transfer.old, &transfer.new));
@@ -450,12 +470,6 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
     first.extend(services.iter().cloned());
     first.push(mark_retired(name, &transfer.old.target, &transfer.new.name));
     plan.begin_with(first);
-
-    let streams = old.streams();
-    if !streams.is_empty() {
-        let warning = "streams weren't moved and will remain on the old volumes: ";
-        plan.warnings.push(text![warning, named(&streams)]);
-    }
     plan
 }
 

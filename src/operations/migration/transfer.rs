@@ -111,6 +111,8 @@ pub enum TransferStage {
     Compare,
     /// Checks that no client is connected to the old cluster.
     NoClients,
+    /// Looks for messages that the shovels couldn't move.
+    LeftBehind,
     /// Checks that nothing is left in the old cluster or missing from the new one.
     ReadyToRetire,
 }
@@ -129,6 +131,7 @@ impl Task for TransferCheck {
             TransferStage::Empty => self.wait_until_empty(run),
             TransferStage::Compare => self.count_after(run),
             TransferStage::NoClients => self.require_no_clients(run),
+            TransferStage::LeftBehind => self.count_left_behind(run),
             TransferStage::ReadyToRetire => self.require_ready_to_retire(run),
         }
     }
@@ -241,7 +244,7 @@ impl TransferCheck {
 
         let after = BothTotals::of(&old, Some(&new));
         run.progress.message(&format!("now: {}", self.describe(after)));
-        if old.non_empty_queues().is_empty() {
+        if old.non_empty_queues().is_empty() && old.immovable().is_none() {
             run.done_message = Some(format!("{} has no messages left", self.old.name));
         }
 
@@ -249,6 +252,20 @@ impl TransferCheck {
         result.after = Some(after);
         result.missing = missing_queues(&old, &new);
         result.served |= old.has_clients() || new.has_clients();
+        Ok(())
+    }
+
+    fn count_left_behind(&self, run: &mut Execution<'_>) -> Result<()> {
+        let name = &self.old.name;
+        let Some(messages) = self.old.wait_for_inventory(run)?.immovable() else { return Ok(()) };
+
+        let retire = mqctl!["migrate", name, "--retire"];
+        let warning = format!(
+            "`{name}` still has {messages}, which can't be moved. Everything else is at {}. Once \
+             nobody needs them, run `{retire}`",
+            self.new.address()
+        );
+        run.report.output::<TransferResult>().left_behind = Some(warning);
         Ok(())
     }
 
@@ -436,6 +453,8 @@ pub(crate) struct TransferResult {
     pub(crate) missing: Vec<String>,
     /// Clients may have consumed messages during the migration.
     pub(crate) served: bool,
+    /// A warning about messages that only the old cluster has.
+    pub(crate) left_behind: Option<String>,
 }
 
 impl TransferResult {
@@ -459,13 +478,15 @@ impl ReportSection for Migrated<'_> {
 }
 
 impl TaskOutput for TransferResult {
-    /// Whether any queues are missing, or any messages that clients couldn't have consumed.
+    /// Whether the new cluster lacks any queues, or any messages that clients couldn't have consumed.
     fn has_losses(&self) -> bool {
-        !self.missing.is_empty() || (self.has_fewer_messages() && !self.served)
+        !self.missing.is_empty()
+            || self.left_behind.is_some()
+            || (self.has_fewer_messages() && !self.served)
     }
 
     fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(self.left_behind.clone());
         if !self.missing.is_empty() {
             let queues = count(self.missing.len(), "queue");
             warnings.push(format!("the new cluster is missing {queues}: {}", named(&self.missing)));
@@ -504,7 +525,7 @@ mod tests {
         let totals = |messages| Totals { queues: 2, messages };
         let before = Some(BothTotals { old: totals(certain), new: Totals::default() });
         let after = Some(BothTotals { old: totals(0), new: totals(after) });
-        TransferResult { before, after, certain, served, missing: Vec::new() }
+        TransferResult { before, after, certain, served, ..TransferResult::default() }
     }
 
     #[test]

@@ -56,9 +56,29 @@ const RETIRE_STEPS: [&str; 4] = [
 pub(super) fn tests() -> Vec<Test> {
     vec![
         Test::new("bitnami to the built-in chart", moved).long(),
+        Setup::builtin(Helm::Four, MNESIA, 1).test("a stream stays behind", stream).long(),
         Test::new("mirrored queues of stable become quorum queues, killed after each step", killed)
             .long(),
     ]
+}
+
+/// Only the old volume has the stream's messages.
+fn stream(world: &mut World) {
+    let password = install_and_fill(world, 100);
+    Broker::of(&world.namespace, "mq-0", &password).fill_stream("events", 100);
+
+    let migrated = world.mqctl(&MOVE).expect(3);
+    let output =
+        migrated.assert_stderr(&["still has 100 messages in the stream `events`"]).everything();
+    assert!(!output.contains("All messages") && !output.contains("no messages left"), "{output}");
+
+    world.mqctl(&["migrate", NAME, "--retire", "--yes"]).expect(64);
+    let retired = world.mqctl(&["migrate", NAME, "--retire", "--confirm", NAME]).expect(0).stdout;
+    assert!(
+        retired.contains("still hold its streams") && !retired.contains("--purge"),
+        "{retired}"
+    );
+    assert_eq!(world.namespace.object("pvc", &world.claim(0))["status"]["phase"], "Bound");
 }
 
 /// Installs the release, publishes messages to both kinds of queues, and returns the password.

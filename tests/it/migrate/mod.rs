@@ -299,6 +299,31 @@ fn warns_about_streams_and_transient_messages() {
 }
 
 #[test]
+fn messages_that_cannot_move_are_never_called_moved() {
+    let queues = [MIGRATED_QUEUES[0], MIGRATED_QUEUES[1], ("audit", "stream")];
+    for (in_stream, transient, words) in
+        [(100, 0, "100 messages in the stream `audit`"), (0, 12, "12 messages in transient")]
+    {
+        let world = moved();
+        let mut old = inventory(&queues, &[0, 0, in_stream]);
+        old["transientMessages"] = json!(transient);
+        world.object("inventory.prodmq", &old);
+
+        let run = world.run(&MIGRATE).assert_exit(3);
+        assert!(run.stderr.contains(&format!("`prodmq` still has {words}")), "{run}");
+        world.run(&RETIRE).assert_exit(64).assert_unchanged();
+        let retired = world.run(&[&RETIRE[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
+
+        for claim in ["All messages", "no messages left", "--purge"] {
+            assert!(
+                !format!("{}{}", run.output(), retired.output()).contains(claim),
+                "{run}{retired}"
+            );
+        }
+    }
+}
+
+#[test]
 fn keeps_the_shovels_while_clients_are_connected() {
     let world = migration_waiting_for_publishers();
     let run = world.run(&MIGRATE).assert_exit(75);
