@@ -17,7 +17,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::{self, Metadata, VolumeClaim};
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
-use crate::text::{Text, text};
+use crate::text::{Text, mqctl, text};
 use crate::ui::output;
 use crate::ui::prompt::{self, Interactivity};
 
@@ -77,8 +77,13 @@ fn changes_release(plan: &Plan) -> bool {
 /// The next sync would revert the change, which may drop a member or downgrade RabbitMQ. Only the
 /// user knows when Git has caught up, so pausing and resuming are both up to them.
 fn leave_to_git(plan: &mut Plan, sync: GitSync) {
+    let export = mqctl!["export", plan.profile_name(), "values"];
     let reminder = format!("Make the same change in Git, and only then resume {}:", sync.object);
-    plan.next_steps.extend([reminder.into(), text!["  ", sync.object.command(false, None)]]);
+    plan.next_steps.extend([
+        reminder.into(),
+        text!["  ", export.comment("what Git must contain")],
+        text!["  ", sync.object.command(false, None)],
+    ]);
 
     if matches!(sync.state, SyncState::Active | SyncState::Unknown) {
         plan.unpaused.push(sync);

@@ -31,6 +31,7 @@ use rendering::Rendering;
 
 pub(crate) mod chart;
 mod documents;
+mod guards;
 mod notes;
 mod rendering;
 mod resolved;
@@ -40,7 +41,8 @@ mod resolved;
 /// `values` and `manifests` match what `mqctl install` deploys. They refer to Secrets by name, so
 /// they contain no passwords, cookies or keys, and notes on stderr tell you what else to set up.
 /// mqctl reads the cluster to preserve an existing release's immutable settings. It exits with 65
-/// if the chart needs secrets as values, or generates new ones every time it's rendered.
+/// if the chart needs secrets as values, or generates new ones every time it's rendered. It
+/// refuses a scale-down, a downgrade or a skipped version, unless you pass --confirm RELEASE.
 ///
 /// `profile` prints the profile with its bases merged and its defaults filled in. It needs no
 /// cluster.
@@ -144,13 +146,13 @@ fn export_release(args: &ExportArgs, format: ExportFormat, context: &Context) ->
     context.tools.require_installed(&Program::Helm)?;
     rendering::require_secret_references(&release.profile)?;
 
-    let state = if args.offline {
-        None
-    } else {
-        Some(read_cluster(context, &release).map_err(with_offline_hint)?)
-    };
-    if let Some(state) = &state {
-        release = state.with_installed_version(&release);
+    let mut state = None;
+    if !args.offline {
+        context.require_tools()?;
+        let live = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
+        release = live.with_installed_version(&release);
+        guards::require_safe(context, &release, &live)?;
+        state = Some(live.into_state());
     }
 
     let mut values =
@@ -183,21 +185,6 @@ fn export_release(args: &ExportArgs, format: ExportFormat, context: &Context) ->
     let export = Export { release: &release, format, state, values, rendering };
     print(context, &release, format, export.to_yaml(), export.notes());
     Ok(())
-}
-
-fn read_cluster(context: &Context, release: &Release) -> Result<ClusterState> {
-    context.require_tools()?;
-    Live::observe(&context.tools, &StateQuery::new(release, &[])).map(Live::into_state)
-}
-
-fn with_offline_hint(mut error: anyhow::Error) -> anyhow::Error {
-    if let Some(failure) = error.downcast_mut::<Failure>() {
-        failure.hints.truncate(1);
-        failure
-            .hints
-            .push("for a new installation, use --offline to export without a cluster".into());
-    }
-    error
 }
 
 /// The result of `export`.

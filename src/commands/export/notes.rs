@@ -196,7 +196,7 @@ impl Export<'_> {
 
         let message = format!(
             "the volumes were written by RabbitMQ {existing}, but the export uses {tag}; \
-             only `{}` checks the upgrade path and feature flags",
+             only `{}` checks what that breaks for applications",
             mqctl!["upgrade"]
         );
         Some(Note::new(NoteKind::Warning, "version", message))

@@ -38,19 +38,12 @@ struct Broker<'a> {
 
 impl<'a> Broker<'a> {
     fn from_status(pod: &'a str, status: &'a BrokerStatus) -> Option<Self> {
-        if status.running != Some(true) {
-            return None;
-        }
-        let version = status.version.as_deref()?;
-        Some(Self { pod, version, series: Series::parse(version)?, status })
+        let series = status.version_and_flags()?.series;
+        Some(Self { pod, version: status.version.as_deref()?, series, status })
     }
 
-    fn version_and_flags(&self) -> BrokerVersion<'a> {
-        BrokerVersion {
-            series: self.series,
-            khepri: self.status.khepri == Some(true),
-            disabled: self.status.flags_off.as_deref().unwrap_or_default(),
-        }
+    fn version_and_flags(&self) -> Option<BrokerVersion<'a>> {
+        self.status.version_and_flags()
     }
 }
 
@@ -75,7 +68,7 @@ pub(super) fn refused(
         .collect();
 
     // None of the exceptions below applies to a downgrade.
-    let running: Vec<_> = brokers.iter().map(Broker::version_and_flags).collect();
+    let running: Vec<_> = brokers.iter().filter_map(Broker::version_and_flags).collect();
     if let Some(desired) = desired_series
         && let Err(error @ UpgradeError::Downgrade) = versions::check_upgrade(&running, desired)
     {
@@ -245,7 +238,7 @@ fn refused_version_step(
     }
 
     // If the plan enables the feature flags first, they count as enabled.
-    let before = brokers.iter().map(Broker::version_and_flags);
+    let before = brokers.iter().filter_map(Broker::version_and_flags);
     let before: Vec<BrokerVersion<'_>> = match upgrade_path::series_to_prepare(request, next) {
         Some(_) => before.map(BrokerVersion::with_all_flags).collect(),
         None => before.collect(),

@@ -22,6 +22,10 @@ pub(super) fn tests() -> Vec<Test> {
             .long(),
         Setup::builtin(Helm::Four, MNESIA, 1)
             .test("export: every family, and a chart that generates", families),
+        Setup::builtin(Helm::Four, MNESIA, 2)
+            .test("export: guards, without Helm", guards)
+            .long()
+            .needs_version("4.2.5"),
         Setup::builtin(Helm::Four, OLD, 1)
             .test("export: helmfile", helmfile)
             .long()
@@ -68,6 +72,40 @@ fn manifests(world: &mut World) {
     let again = world.mqctl(&WITHOUT_CHART).expect(0);
     assert!(again.stdout.contains("nothing to change"), "{}", again.summary());
     assert_works(world, &export(world, "manifests", &[]));
+}
+
+/// As with Argo CD, there is no Helm release. Each refusal's hint leads from 4.0 toward 4.3.
+fn guards(world: &mut World) {
+    let deploy = |world: &World| {
+        export(world, "manifests", &[]);
+        World::run(world.admin_command("kubectl").args(["apply", "--filename", "manifests.yaml"]))
+            .expect(0);
+        world.namespace.kubectl(&["rollout", "status", "statefulset/mq", "--timeout=10m"]);
+    };
+    let refusal = |world: &World| world.mqctl(&["export", NAME, "values"]).expect(78);
+    world.mqctl(&WITHOUT_CHART).expect(0);
+    deploy(world);
+
+    world.set_field("/replicas", json!(1));
+    refusal(world).assert_stderr(&["would remove mq-1", "replicas: 2"]);
+    export(world, "values", &["--confirm", NAME]);
+    world.set_field("/replicas", json!(2));
+
+    world.set_field("/image/tag", json!(KHEPRI));
+    refusal(world).assert_stderr(&["Mnesia", "4.2."]);
+    world.set_field("/image/tag", json!("4.2.5-management"));
+    deploy(world);
+
+    // mqctl hasn't recorded that upgrade, so only the pods show it.
+    world.set_field("/image/tag", json!(MNESIA));
+    refusal(world).assert_stderr(&["does not support downgrades"]);
+
+    world.set_field("/image/tag", json!(KHEPRI));
+    let enable = ["ctl", NAME, "--", "enable_feature_flag", "all"];
+    refusal(world).assert_stderr(&["Mnesia", &enable.join(" ")]);
+    world.mqctl(&[&["--confirm", NAME], &enable[..]].concat()).expect(0);
+    deploy(world);
+    world.mqctl(&WITHOUT_CHART).expect(0);
 }
 
 pub(crate) fn add_user(world: &mut World) {

@@ -132,12 +132,22 @@ fn never_suggests_new_credentials_for_existing_volumes() {
 }
 
 #[test]
-fn warns_about_a_version_step() {
-    let world = World::installed();
-    assert!(!world.run(&arguments("values", &[])).assert_exit(0).stderr.contains("warning"));
-    world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.0.5}}\n"));
-    let run = world.run(&arguments("values", &[])).assert_exit(0);
-    assert!(run.stderr.contains("warning: the volumes were written by RabbitMQ 4.3.8"), "{run}");
+fn refuses_a_scale_down_or_a_downgrade_without_the_release_name() {
+    for (edit, words) in [
+        (format!("{PROFILE}replicas: 2\n"), "would remove prodmq-2"),
+        (format!("{PROFILE}image: {{tag: 4.0.5}}\n"), "does not support downgrades"),
+    ] {
+        let world = World::installed();
+        world.profile("prodmq", &edit);
+
+        for format in ["values", "manifests"] {
+            let run = world.run(&arguments(format, &[])).assert_exit(78);
+            assert!(run.stdout.is_empty() && run.stderr.contains(words), "{run}");
+            assert!(!run.stderr.contains("--offline"), "{run}");
+        }
+        world.run(&arguments("values", &["--confirm", "other"])).assert_exit(78);
+        world.run(&arguments("values", &["--confirm", "prodmq"])).assert_exit(0);
+    }
 }
 
 #[test]
@@ -173,7 +183,7 @@ fn an_unreachable_cluster_is_no_new_installation() {
     let world = World::new();
     world.respond("kubectl *", 1, "", "Unable to connect to the server: EOF");
     let run = world.run(&arguments("values", &[])).assert_exit(69);
-    assert!(run.stdout.is_empty() && run.stderr.contains("--offline"), "{run}");
+    assert!(run.stdout.is_empty() && !run.stderr.contains("--offline"), "{run}");
 }
 
 #[test]
