@@ -21,6 +21,9 @@ use crate::operations::lifecycle::{self, restart};
 /// After each broker, mqctl waits up to a minute (`timeouts.reconnect`) for applications to
 /// reconnect. If some don't, it lists them, asks whether to continue (in a terminal), and exits
 /// with 5. If interrupted, rerun the command to resume.
+///
+/// If the restart would lose transient or delayed messages that are waiting, --yes isn't enough. Give
+/// the release name, or list their queues under `expendableQueues` in the profile.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -20,6 +20,8 @@ pub enum ImportPurpose {
     Migration,
     /// Also keeps `guest` with a well-known password, because applications may log in with it.
     MigrationWithGuest,
+    /// Only the shovels and federation upstreams, which a migration leaves for last.
+    Links,
 }
 
 impl ImportPurpose {
@@ -31,6 +33,9 @@ impl ImportPurpose {
 /// The runtime parameter components where a broker stores its own state. Source:
 /// `rabbit_definitions:is_internal_runtime_parameter`.
 const INTERNAL: [&str; 2] = ["exchange-delete-in-progress", "imported_definition_hash_value"];
+
+/// The runtime parameter components that move messages as soon as they're imported.
+const LINKS: [&str; 3] = ["shovel", "federation-upstream", "federation-upstream-set"];
 
 /// Why an entry is not imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,6 +53,8 @@ pub(super) enum Reason {
     /// The profile's own user or the migration's shovel user. Their passwords don't come from the
     /// file.
     Own,
+    /// It belongs to another stage of the migration.
+    OtherStage,
 }
 
 /// Counts of skipped entries, keyed by reason and by index into `KINDS`.
@@ -97,7 +104,7 @@ impl LeftOut {
 /// Decides which of a file's entries to import.
 pub(super) struct ImportFilter<'a> {
     own_user: &'a str,
-    keeps_auto_delete: bool,
+    purpose: ImportPurpose,
     /// Whether the file defines `guest` with a well-known password.
     has_open_guest: bool,
     /// The queues and exchanges that bindings can refer to. Both are empty if the file has no
@@ -130,11 +137,16 @@ impl<'a> ImportFilter<'a> {
             );
         }
 
-        Self { own_user, keeps_auto_delete, has_open_guest, queues, exchanges }
+        Self { own_user, purpose, has_open_guest, queues, exchanges }
     }
 
     /// `None` if the entry is imported.
     pub(super) fn reason(&self, kind: &str, entry: &Value) -> Option<Reason> {
+        let is_link = kind == "parameters" && LINKS.contains(&text_field(entry, "component"));
+        if self.purpose.is_migration() && is_link != (self.purpose == ImportPurpose::Links) {
+            return Some(Reason::OtherStage);
+        }
+
         let name = text_field(entry, "name");
         match kind {
             "users" if name == self.own_user => Some(Reason::Own),
@@ -151,7 +163,7 @@ impl<'a> ImportFilter<'a> {
             "parameters" if INTERNAL.contains(&text_field(entry, "component")) => {
                 Some(Reason::Identity)
             }
-            "queues" if is_temporary(entry, self.keeps_auto_delete) => Some(Reason::Client),
+            "queues" if is_temporary(entry, self.purpose.is_migration()) => Some(Reason::Client),
             "bindings" if self.dangles(entry) => Some(Reason::Client),
             _ => None,
         }

@@ -29,7 +29,7 @@ const SAFEGUARDS: [&str; 5] =
 const SCOPE: [&str; 3] = ["pattern", "apply-to", "priority"];
 
 /// A policy or an operator policy.
-struct Policy {
+pub(super) struct Policy {
     description: String,
     is_from_operator: bool,
     vhost: Value,
@@ -58,6 +58,21 @@ impl Policy {
         })
     }
 
+    /// `key` is that of the entry's kind, such as `policies`.
+    pub(super) fn from_entry(key: &str, entry: &Value) -> Option<Self> {
+        Self::parse(KINDS.iter().find(|kind| kind.key == key)?, entry)
+    }
+
+    /// The matching policy with the highest priority.
+    pub(super) fn applied_to<'a>(queue: &Value, policies: &'a [Self]) -> Option<&'a Self> {
+        let matching = policies.iter().filter(|policy| policy.applies_to("queues", queue));
+        matching.max_by_key(|policy| policy.fields["priority"].as_i64().unwrap_or(0))
+    }
+
+    pub(super) fn value(&self, key: &str) -> Option<&Value> {
+        pairs(&self.fields["definition"])?.get(key).copied()
+    }
+
     fn all_in(document: &DefinitionsDocument) -> Vec<Self> {
         let mut policies = Vec::new();
         for kind in KINDS.iter().filter(|kind| matches!(kind.key, "policies" | "parameters")) {
@@ -77,7 +92,7 @@ impl Policy {
     }
 
     /// `kind` is `queues` or `exchanges`. A queue of unknown type matches every type.
-    fn applies_to(&self, kind: &str, entry: &Value) -> bool {
+    pub(super) fn applies_to(&self, kind: &str, entry: &Value) -> bool {
         let queue_type = entry["arguments"]["x-queue-type"].as_str().or(entry["type"].as_str());
         let fits_kind = match self.fields["apply-to"].as_str().unwrap_or("all") {
             "all" => true,

@@ -14,6 +14,7 @@ mod access;
 pub(crate) mod changes;
 mod check;
 pub mod content;
+pub(crate) mod delivery_limit;
 mod diff;
 mod document;
 mod faults;

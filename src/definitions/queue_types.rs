@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
+use super::delivery_limit;
 use super::document::text_field;
 use crate::chart::set;
 
@@ -29,25 +30,36 @@ pub enum QueueTypes {
     /// have a different default.
     KeepClassic,
     /// Durable classic queues become quorum queues.
-    Quorum,
+    Quorum {
+        /// The new brokers limit redeliveries by default, which classic queues never did.
+        has_delivery_limit: bool,
+    },
+}
+
+/// What changing the queue types does.
+#[derive(Default)]
+pub(crate) struct Conversion {
+    /// One for each difference that clients may notice.
+    pub(crate) warnings: Vec<String>,
+    /// The virtual host and name of each policy that got a very large delivery limit.
+    pub(crate) lifted_policies: Vec<String>,
 }
 
 /// Maps each change in behavior to the queues and policies it affects.
 type Differences = BTreeMap<String, Vec<String>>;
 
 impl QueueTypes {
-    /// Changes the definitions, and returns a warning for each difference that clients may notice.
-    pub(crate) fn apply(self, definitions: &mut Map<String, Value>) -> Vec<String> {
-        let mut differences = Differences::new();
+    pub(crate) fn apply(self, definitions: &mut Map<String, Value>) -> Conversion {
         match self {
             Self::AsExported => {}
             Self::KeepClassic => keep_classic(definitions),
-            Self::Quorum => convert(definitions, &mut differences),
+            Self::Quorum { has_delivery_limit } => return convert(definitions, has_delivery_limit),
         }
-        differences
-            .into_iter()
-            .map(|(difference, names)| format!("{difference}: {}", names.join(", ")))
-            .collect()
+        Conversion::default()
+    }
+
+    pub(crate) fn converts(self) -> bool {
+        matches!(self, Self::Quorum { .. })
     }
 }
 
@@ -80,7 +92,7 @@ fn keep_classic(definitions: &mut Map<String, Value>) {
     }
 }
 
-fn convert(definitions: &mut Map<String, Value>, differences: &mut Differences) {
+fn convert(definitions: &mut Map<String, Value>, has_delivery_limit: bool) -> Conversion {
     // A client that doesn't specify a type gets the virtual host's default, which must match the
     // existing queue.
     for vhost in entries_mut(definitions, "vhosts") {
@@ -89,11 +101,14 @@ fn convert(definitions: &mut Map<String, Value>, differences: &mut Differences) 
         }
     }
 
+    let mut differences = Differences::new();
+    let mut converted = Vec::new();
     for queue in entries_mut(definitions, "queues") {
-        let name = vhost_and_name(queue);
+        let (name, is_converted) = (vhost_and_name(queue), is_convertible(queue));
         for difference in convert_queue(queue) {
             differences.entry(difference).or_default().push(name.clone());
         }
+        converted.extend(is_converted.then(|| queue.clone()));
     }
     for kind in ["policies", "parameters"] {
         for entry in entries_mut(definitions, kind) {
@@ -109,6 +124,14 @@ fn convert(definitions: &mut Map<String, Value>, differences: &mut Differences) 
         parameters
             .retain(|entry| !entry["value"]["definition"].as_object().is_some_and(Map::is_empty));
     }
+
+    let describe =
+        |(difference, names): (String, Vec<String>)| format!("{difference}: {}", names.join(", "));
+    let warnings = differences.into_iter().map(describe).collect();
+    if !has_delivery_limit {
+        return Conversion { warnings, ..Conversion::default() };
+    }
+    Conversion { warnings, lifted_policies: delivery_limit::lift(definitions, &converted) }
 }
 
 fn convert_queue(queue: &mut Value) -> Vec<String> {
@@ -200,11 +223,11 @@ fn is_convertible(queue: &Value) -> bool {
     is_classic(queue) && queue["durable"] != false && queue["auto_delete"] != true
 }
 
-fn vhost_and_name(entry: &Value) -> String {
+pub(crate) fn vhost_and_name(entry: &Value) -> String {
     format!("{} {}", text_field(entry, "vhost"), text_field(entry, "name"))
 }
 
-fn entries<'a>(definitions: &'a Map<String, Value>, kind: &str) -> &'a [Value] {
+pub(super) fn entries<'a>(definitions: &'a Map<String, Value>, kind: &str) -> &'a [Value] {
     definitions.get(kind).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 

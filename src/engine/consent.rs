@@ -130,10 +130,16 @@ fn confirm_by_name(
             ],
         ));
     }
-    Err(missing_consent(
-        format!("{reason} and needs confirmation, but mqctl is not running interactively"),
-        format!("review the plan with --dry-run, then confirm with --confirm {release}"),
-    ))
+
+    let message =
+        format!("{reason} and needs confirmation, but mqctl is not running interactively");
+    let failure = Failure::before_changes(ErrorKind::Usage, message)
+        .hint(format!("review the plan with --dry-run, then confirm with --confirm {release}"))
+        .code(ErrorCode::Consent);
+    Err(match &plan.prediction {
+        Some(prediction) => prediction.explain(failure).into(),
+        None => failure.into(),
+    })
 }
 
 fn ask_for_name(release: &str) -> Result<Consent> {

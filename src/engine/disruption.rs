@@ -3,13 +3,11 @@
 
 use std::time::Duration;
 
-use super::{Loss, Plan};
+use super::Plan;
 use crate::context::Context;
 use crate::kube::op::Effect;
 use crate::live::state::PodState;
-use crate::rabbitmq::message_counts::{CountedQueue, MessageCounts};
-use crate::rabbitmq::queues::QueueType;
-use crate::rabbitmq::{connections, message_counts};
+use crate::rabbitmq::connections;
 use crate::text::plurals::{count, named};
 
 /// If a broker takes longer than this to respond, the plan is shown without its numbers.
@@ -23,7 +21,6 @@ const MAX_BOOT_SECONDS: u32 = 120;
 #[derive(Default)]
 pub(super) struct Usage {
     connections: Option<usize>,
-    counts: Option<MessageCounts>,
 }
 
 impl Usage {
@@ -36,16 +33,8 @@ impl Usage {
         let ready = plan.running_pods.iter().find(|(_, state)| *state == PodState::Ready);
         let Some((pod, _)) = ready else { return Self::default() };
 
-        let clients = connections::list().within(TIMEOUT);
-        let counts = message_counts::count_messages().within(TIMEOUT);
-        let commands = [clients.on(&plan.target, pod), counts.on(&plan.target, pod)];
-        let replies = context.tools.run_all(&commands);
-        let [Ok(listed), Ok(counted)] = replies.as_slice() else { return Self::default() };
-
-        Self {
-            connections: clients.read(listed).ok().and_then(|listing| listing.count()),
-            counts: counts.read(counted).ok(),
-        }
+        let answer = connections::list().within(TIMEOUT).ask(&context.tools, &plan.target, pod);
+        Self { connections: answer.ok().and_then(Result::ok).and_then(|listing| listing.count()) }
     }
 }
 
@@ -69,8 +58,7 @@ pub(super) fn rows(plan: &Plan, usage: &Usage) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     if !restarts_per_broker.is_empty() {
         rows.push(("Restarts", restarts(&restarts_per_broker, plan.boot_seconds)));
-        rows.extend(unavailable_queues(plan, usage).map(|text| ("Queues", text)));
-        rows.extend(expiring_queues(plan, usage).map(|text| ("Expires", text)));
+        rows.extend(unavailable_queues(plan).map(|text| ("Queues", text)));
     }
 
     // A broker that isn't ready, as during a recovery, serves no clients.
@@ -82,7 +70,9 @@ pub(super) fn rows(plan: &Plan, usage: &Usage) -> Vec<(&'static str, String)> {
             ));
         }
         rows.push(("Clients", clients(usage, stops_all)));
-        rows.extend(messages(plan, usage, stops_all).map(|text| ("Messages", text)));
+        rows.extend(messages(plan, usage).into_iter().map(|text| ("Messages", text)));
+    } else if let Some(prediction) = &plan.prediction {
+        rows.extend(prediction.rows(false).into_iter().map(|text| ("Messages", text)));
     }
     rows
 }
@@ -107,7 +97,7 @@ fn restarts(per_broker: &[usize], boot_seconds: Option<u32>) -> String {
     parts.join(", ")
 }
 
-fn unavailable_queues(plan: &Plan, usage: &Usage) -> Option<String> {
+fn unavailable_queues(plan: &Plan) -> Option<String> {
     // The step that rolls out a change to the only broker already says so.
     if plan.fallback.is_some() && plan.names.pods.len() == 1 && plan.running_pods.len() == 1 {
         return None;
@@ -119,29 +109,21 @@ fn unavailable_queues(plan: &Plan, usage: &Usage) -> Option<String> {
     if running.min(plan.names.pods.len()) < 3 {
         return Some("All queues are unavailable during the restart".to_owned());
     }
-    let Some(MessageCounts { queues, .. }) = &usage.counts else {
+    let Some(queues) = plan.prediction.as_ref().and_then(|it| it.unreplicated.as_ref()) else {
         return Some("Classic queues are unavailable while their broker restarts".to_owned());
     };
 
-    let is_affected =
-        |queue: &&CountedQueue| queue.kind == QueueType::Classic || queue.members.len() < 3;
-    let names: Vec<String> =
-        queues.iter().filter(is_affected).map(|it| it.id.to_string()).collect();
-    (!names.is_empty()).then(|| {
-        let affected = count(names.len(), "queue");
+    let names: Vec<String> = queues.names.iter().map(ToString::to_string).collect();
+    (queues.count > 0).then(|| {
+        let affected = count(queues.count, "queue");
         format!("{affected} will be unavailable for part of the restart: {}", named(&names))
     })
 }
 
-/// A quorum queue with a majority keeps its consumers during a restart.
-fn expiring_queues(plan: &Plan, usage: &Usage) -> Option<String> {
-    let MessageCounts { queues, version, .. } = usage.counts.as_ref()?;
+/// How long one broker is probably down for a restart.
+pub(super) fn restart_time(plan: &Plan) -> Duration {
     let boot = plan.boot_seconds.unwrap_or(MAX_BOOT_SECONDS).min(MAX_BOOT_SECONDS);
-    let downtime = Duration::from_secs((2 * (boot + STOP_SECONDS)).into());
-
-    let interrupted = queues.iter().filter(|queue| queue.members.len() < 3);
-    let at_risk = MessageCounts::expiring(interrupted, version, downtime)?;
-    Some(format!("A queue is deleted if its `expires` runs out during the restart: {at_risk}"))
+    Duration::from_secs((boot + STOP_SECONDS).into())
 }
 
 fn clients(usage: &Usage, stops_all: bool) -> String {
@@ -153,34 +135,22 @@ fn clients(usage: &Usage, stops_all: bool) -> String {
     }
 }
 
-fn messages(plan: &Plan, usage: &Usage, stops_all: bool) -> Option<String> {
-    // Singling out the transient messages would suggest that the others are safe.
-    let losses: Vec<&Loss> = plan.steps.iter().flat_map(|step| &step.losses).collect();
-    if plan.notes.lost_messages.is_some() || losses.contains(&&Loss::Everything) {
-        return None;
+/// The losses that need the release name aren't here, but right before the prompt.
+fn messages(plan: &Plan, usage: &Usage) -> Vec<String> {
+    let Some(prediction) = &plan.prediction else { return Vec::new() };
+    let rows = prediction.rows(usage.connections != Some(0));
+    if !rows.is_empty() || !prediction.is_empty() {
+        return rows;
     }
 
-    let Some(MessageCounts { queues, .. }) = &usage.counts else {
-        return Some("Transient messages are lost when their broker stops".to_owned());
-    };
     let has_other_risks = plan.impact().is_destructive()
-        || !losses.is_empty()
-        || expiring_queues(plan, usage).is_some()
+        || plan.steps.iter().any(|step| !step.losses.is_empty())
         || !plan.notes.forecast.is_empty()
         || !plan.all_warnings().is_empty();
-    match MessageCounts::transient(queues) {
-        Some(lost) if stops_all => Some(format!("Transient messages will be lost: {lost}")),
-        Some(lost) => Some(format!("Transient messages may be lost: {lost}")),
-        None if has_other_risks && usage.connections == Some(0) => {
-            Some("No queue holds transient messages right now".to_owned())
-        }
-        None if has_other_risks => {
-            Some("No transient messages found; exclusive queues weren't checked".to_owned())
-        }
-        None if usage.connections == Some(0) => Some("No message loss is expected".to_owned()),
-        // The counts leave out exclusive queues, which are deleted along with their connection.
-        None => Some("No message loss is expected, except in exclusive queues".to_owned()),
+    if has_other_risks {
+        return vec!["No queue holds transient messages right now".to_owned()];
     }
+    vec!["No message loss is expected".to_owned()]
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use anyhow::Result;
 
 use crate::chart::ResourceNames;
 use crate::chart::settings::ProfileKeys;
+use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::lint;
@@ -42,17 +43,16 @@ pub(crate) use verb::Verb;
 
 pub(crate) mod absent;
 mod admission;
+pub(crate) mod backlog;
 mod baselines;
 pub(crate) mod chart_review;
 mod comparison;
 mod consent;
 pub(crate) mod create_secret;
 mod danger;
-mod dead_letters;
 pub(crate) mod deploy;
 mod disruption;
 pub(crate) mod execution;
-mod expiring_queues;
 mod fallback;
 mod gitops;
 mod guard;
@@ -153,6 +153,9 @@ pub struct Plan {
     pub(crate) only_reads_data: bool,
     /// The fastest boot among the current pods. The slower ones may have been waiting for a peer.
     pub(crate) boot_seconds: Option<u32>,
+    pub(crate) stop_terms: backlog::StopTerms,
+    /// What stopping the brokers would lose. `None` until the plan has been checked.
+    pub(crate) prediction: Option<backlog::Prediction>,
 }
 
 /// The controllers that reconcile a release, as they were before the plan.
@@ -211,6 +214,8 @@ impl Plan {
             starts_from_outage: false,
             only_reads_data: false,
             boot_seconds: state.pods.iter().filter_map(|pod| pod.boot).min(),
+            stop_terms: backlog::StopTerms::new(profile, state),
+            prediction: None,
             running_pods: running.map(|pod| (pod.name.clone(), pod.state.clone())).collect(),
         }
     }
@@ -237,6 +242,11 @@ impl Plan {
         self.requested_timeout.unwrap_or(default.min(self.timeout))
     }
 
+    /// How long to wait for applications.
+    fn reconnect_limit(&self, context: &Context) -> Duration {
+        self.reconnect_timeout.min(context.timeout_or(self.reconnect_timeout))
+    }
+
     /// Prepends these steps. The step that creates mqctl's Secret stays first, because it also
     /// creates the namespace and the Lease. So does a trial.
     pub(crate) fn begin_with(&mut self, steps: impl IntoIterator<Item = Step>) {
@@ -260,6 +270,7 @@ impl Plan {
             request.unfinished = None;
             request.abandons = true;
         }
+        self.stop_terms.is_unconditional = true;
         self
     }
 

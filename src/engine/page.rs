@@ -143,7 +143,7 @@ impl Plan {
     fn listed_steps(&self, detail: Detail) -> Vec<&Step> {
         let is_listed = |step: &&Step| {
             !step.is_internal
-                || needs_name(step)
+                || step.needs_name()
                 || !step.notes.is_empty()
                 || step.consent_lines().next().is_some()
                 || self.stops_broker_in(step)
@@ -176,7 +176,7 @@ impl Plan {
 
             let notes = if detail == Detail::Normal { &step.notes } else { step.all_notes() };
             let lines =
-                notes.iter().cloned().chain(step.consent_lines().filter(|_| !needs_name(step)));
+                notes.iter().cloned().chain(step.consent_lines().filter(|_| !step.needs_name()));
             page.lines(lines.map(|line| text!["       ", line]));
         }
         page
@@ -221,7 +221,7 @@ impl Plan {
     /// answer.
     fn losses_page(&self) -> Page {
         let mut page = Page::new();
-        let steps = self.steps.iter().filter(|step| needs_name(step));
+        let steps = self.steps.iter().filter(|step| step.needs_name());
         page.lines(steps.flat_map(Step::consent_lines));
         if let Some(lost) = &self.notes.lost_messages {
             page.append(lost.page());
@@ -272,10 +272,6 @@ impl Plan {
             compatibility: notes.compatibility.as_ref(),
         }
     }
-}
-
-fn needs_name(step: &Step) -> bool {
-    step.impact.is_destructive() || step.needs_release_name.is_some()
 }
 
 fn sign_of(step: &Step) -> Text {

@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::absent::AbsentBrokers;
+use super::backlog::PlannedLosses;
 use super::comparison::{Comparison, DataCheck};
 use super::roll_call::Reconnections;
 use super::{Plan, StepId};
@@ -41,6 +42,7 @@ pub(crate) struct ExecutionReport {
     /// How to go on despite the failure, if the user may want to.
     pub(crate) way_to_insist: Option<Text>,
     pub(super) outputs: Vec<Box<dyn TaskOutput>>,
+    pub(super) planned_losses: PlannedLosses,
     /// The data after the plan, compared with the data before it.
     pub(super) comparison: Option<Comparison>,
     pub(super) reconnections: Option<Reconnections>,

@@ -10,7 +10,8 @@ use super::absent::AbsentBrokers;
 use super::execution::Execution;
 use super::report::{CompletedStep, ExecutionReport};
 use super::{
-    Action, Condition, Impact, Plan, Step, StepId, deploy, fallback, helm_change, hooks, wait,
+    Action, Condition, Impact, Plan, Step, StepId, backlog, deploy, fallback, helm_change, hooks,
+    wait,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -104,6 +105,11 @@ pub(super) fn complete_step(run: &mut Execution<'_>, step: &Step) -> Result<()> 
 
     if let Some(roll_call) = &mut run.roll_call {
         roll_call.record_step(run.plan, step);
+    }
+    let plan = run.plan;
+    let ops = step.ops(&plan.target, &plan.names);
+    for (pod, _) in plan.running_pods.iter().filter(|(pod, _)| ops.iter().any(|op| op.stops(pod))) {
+        backlog::note_stop(run, pod);
     }
 
     let seconds = begun.elapsed().as_secs_f64();

@@ -17,8 +17,8 @@ use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, TaskOutput};
 use super::roll_call::RollCall;
 use super::{
-    Impact, Plan, PlanRun, StepId, chart_review, dead_letters, expiring_queues, fallback, gitops,
-    guard, health, kept_secrets, outdated, ownership, run,
+    Impact, Plan, PlanRun, StepId, backlog, chart_review, fallback, gitops, guard, health,
+    kept_secrets, outdated, ownership, run,
 };
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -30,6 +30,7 @@ use crate::system::parallel;
 use crate::system::secret::SecretStore;
 use crate::text::{Text, command_name, mqctl};
 use crate::ui::output;
+use crate::ui::page::Page;
 use crate::ui::progress::Progress;
 use crate::ui::prompt::Interactivity;
 
@@ -196,15 +197,14 @@ impl Context {
         }
 
         let unchecked = plan.clone();
-        let (dead_letter_warning, admitted) = parallel::both(
-            || dead_letters::fetch_warning(self, &unchecked),
+        let (prediction, admitted) = parallel::both(
+            || backlog::predict(self, &unchecked),
             || gate::check_all(self, &mut plan, secrets),
         );
         admitted?;
         guard::check_all(self, &mut plan)?;
-        plan.warnings.extend(dead_letter_warning?);
-        if let Some(answer) = expiring_queues::fetch(self, &plan)? {
-            expiring_queues::add_to(&mut plan, answer);
+        if let Some(prediction) = prediction? {
+            backlog::add_to(&mut plan, prediction);
         }
         chart_review::add_to(self, &mut plan)?;
         Ok(plan)
@@ -426,6 +426,9 @@ impl Context {
         }
         if let Some(comparison) = report.comparison {
             comparison.warnings().into_iter().for_each(output::print_warning);
+            if let Some(verdict) = comparison.last_line() {
+                output::print_status_always(Page::from(verdict));
+            }
             if let Some(failure) = comparison.failure(plan.profile_name()) {
                 output::print_error(&failure.into());
             }

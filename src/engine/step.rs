@@ -57,6 +57,8 @@ pub struct Step {
     /// Why `--yes` isn't enough even if the step isn't destructive, such as "this runs code from the
     /// backup".
     pub(crate) needs_release_name: Option<&'static str>,
+    /// The step stops one broker at a time, and looks at its queues again right before.
+    pub(crate) is_paced: bool,
     /// The rest of the step is skipped once the run has stopped waiting for one of these pods.
     pub(crate) needed_pods: Vec<String>,
 }
@@ -87,6 +89,7 @@ impl Step {
             privileges: Vec::new(),
             diff: None,
             needs_release_name: None,
+            is_paced: false,
             needed_pods: Vec::new(),
         }
     }
@@ -224,6 +227,11 @@ impl Step {
     pub(crate) fn loses(mut self, losses: impl IntoIterator<Item = Loss>) -> Self {
         self.losses.extend(losses);
         self
+    }
+
+    /// Whether `--yes` isn't enough for this step.
+    pub(super) fn needs_name(&self) -> bool {
+        self.impact.is_destructive() || self.needs_release_name.is_some()
     }
 
     /// The lines that a plan shows at every level of detail, because consent has to cover them.

@@ -1,4 +1,4 @@
-//! The `doctor` section: queues and exchanges that are exempt from warnings.
+//! Queues and exchanges that the profile exempts from a check, by pattern.
 
 use schemars::JsonSchema;
 use wildmatch::WildMatch;
@@ -31,7 +31,28 @@ impl Exemptions {
     }
 }
 
+/// The queues whose transient and delayed messages a restart may lose.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExpendableQueues(pub Vec<String>);
+
+impl ExpendableQueues {
+    pub(crate) fn contains(&self, queue: &QueueName) -> bool {
+        matches(&self.0, &queue.vhost, &queue.name)
+    }
+
+    pub(crate) fn pattern_for(QueueName { vhost, name }: &QueueName) -> String {
+        if vhost == "/" { name.clone() } else { format!("{vhost}/{name}") }
+    }
+
+    pub(crate) fn contains_all(&self) -> bool {
+        self.0.iter().any(|pattern| pattern == "*")
+    }
+}
+
 fn matches(patterns: &[String], vhost: &str, name: &str) -> bool {
-    let mut patterns = patterns.iter().map(|pattern| WildMatch::new(pattern));
-    patterns.any(|pattern| pattern.matches(name) || pattern.matches(&format!("{vhost}/{name}")))
+    patterns.iter().any(|text| {
+        // Otherwise `metrics.*` would match everything in the virtual host `metrics.eu`.
+        let pattern = WildMatch::new(text);
+        pattern.matches(name) || (text.contains('/') && pattern.matches(&format!("{vhost}/{name}")))
+    })
 }

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::backup::BackupSettings;
 use super::discovered::Discovered;
-use super::exemptions::Exemptions;
+use super::exemptions::{Exemptions, ExpendableQueues};
 use super::exposure::Exposure;
 use super::shortcuts::Shortcut;
 use super::tls::CertificateOptions;
@@ -39,6 +39,7 @@ pub struct Profile {
     /// Whether the user must type the release name in a terminal before mqctl deletes data.
     /// `--confirm` doesn't bypass this. Default: false.
     pub protected: bool,
+    pub expendable_queues: ExpendableQueues,
     pub chart: ChartRef,
     /// Which of mqctl's own charts `ChartRef::Builtin` refers to.
     pub embedded: EmbeddedChart,

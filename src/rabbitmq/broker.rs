@@ -69,7 +69,7 @@ functions! {
         ReadStatus = "mqctl_status:read",
         ListQueues = "mqctl_queues:list",
         ListClients = "mqctl_clients:list",
-        ListDeadLetterRisks = "mqctl_dead_letters:at_risk",
+        ReadBacklog = "mqctl_backlog:read",
         SampleTraffic = "mqctl_traffic:sample",
         ReadContents = "mqctl_contents:read",
         SampleActivity = "mqctl_activity:sample",
@@ -127,6 +127,7 @@ functions! {
         RegisterProjections = "mqctl_cluster:register_projections",
         WriteToKhepri = "mqctl_cluster:write_to_khepri",
         SettleKhepriMigration = "mqctl_khepri_migration:settle",
+        KeepRetainedMessages = "mqctl_retained:keep",
         LoadMnesia = "mqctl_khepri_migration:load_mnesia",
     }
     UnrepeatableChange {
@@ -453,6 +454,15 @@ pub(crate) fn refusal(reply: &CommandOutput) -> Option<&str> {
 
 /// The error for a failed call. Its kind is transient if a later call may succeed.
 pub(crate) fn failure(operation: &str, reply: &CommandOutput) -> Failure {
+    let failure = kubectl::from_output(operation, reply);
+    if is_down(reply) {
+        return Failure { kind: ErrorKind::Unreachable, ..failure };
+    }
+    failure
+}
+
+/// Whether a call failed because the broker is stopped, restarting or hung.
+pub(super) fn is_down(reply: &CommandOutput) -> bool {
     /// How kubectl reports that a pod is starting or being replaced.
     const RESTARTING: [&str; 4] = [
         "container not found",
@@ -463,12 +473,8 @@ pub(crate) fn failure(operation: &str, reply: &CommandOutput) -> Failure {
 
     // When a container stops, its shell is killed by a signal.
     let was_cut_off = matches!(reply.code, Some(UNREACHABLE | TIMED_OUT | 137 | 143));
-    let failure = kubectl::from_output(operation, reply);
     let is_stopped = KnownFailure::of(&reply.stderr) == Some(KnownFailure::NotRunning);
-    if was_cut_off || is_stopped || RESTARTING.iter().any(|text| reply.stderr.contains(text)) {
-        return Failure { kind: ErrorKind::Unreachable, ..failure };
-    }
-    failure
+    was_cut_off || is_stopped || RESTARTING.iter().any(|text| reply.stderr.contains(text))
 }
 
 #[cfg(test)]

@@ -95,8 +95,7 @@ impl Habit {
             Self::UnlimitedRedelivery => BreakingChange {
                 since: Version(Series(4, 0), 0),
                 effect: Changed,
-                description: "drops or dead-letters a message that a quorum queue has redelivered \
-                              20 times",
+                description: "drops a message that a quorum queue has redelivered 20 times",
                 advice: "give these queues a dead-letter exchange, or a policy with a higher \
                          `delivery-limit`",
                 exemption: None,

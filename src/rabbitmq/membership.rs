@@ -158,6 +158,11 @@ pub(crate) fn settle_khepri_migration() -> Call {
     Function::SettleKhepriMigration.without_input().within(LIMIT)
 }
 
+/// Sets MQTT retained messages aside before the migration to Khepri, and puts them back after it.
+pub(crate) fn keep_retained_messages() -> Call {
+    Function::KeepRetainedMessages.without_input().within(LIMIT)
+}
+
 /// Registers the routing tables that this version of RabbitMQ needs with Khepri.
 pub(crate) fn register_projections() -> Call {
     Function::RegisterProjections.without_input()

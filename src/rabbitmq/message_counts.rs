@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::broker::{Call, Function};
 use super::queues::{QueueName, QueueType};
@@ -18,17 +17,6 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// Asks one broker about its whole cluster. Fails if a queue doesn't respond.
 pub(crate) fn count_messages() -> Call<MessageCounts> {
     Function::CountMessages.without_input().within(TIMEOUT)
-}
-
-/// Like [`count_messages`], but only for the classic queues of running brokers. So it also works while
-/// the replicated queues have no majority.
-pub(crate) fn count_transient_messages() -> Call<MessageCounts> {
-    Function::CountMessages.with(json!({"onlyTransient": true})).within(TIMEOUT)
-}
-
-/// Like [`count_messages`], but only for the queues that have `expires`.
-pub(crate) fn count_expiring_queues() -> Call<MessageCounts> {
-    Function::CountMessages.with(json!({"onlyExpiring": true}))
 }
 
 /// Times are in milliseconds on the brokers' clocks, and totals are since the brokers started.
@@ -150,15 +138,6 @@ impl CountedQueue {
 }
 
 impl MessageCounts {
-    /// What a restart would lose, if anything, such as "120 messages in `thumbs`".
-    pub(crate) fn transient(queues: &[CountedQueue]) -> Option<String> {
-        let transient = queues.iter().filter(|queue| queue.persistent() < queue.messages);
-        let messages: u64 =
-            transient.clone().map(|queue| queue.messages - queue.persistent()).sum();
-        let names: Vec<String> = transient.map(|queue| queue.id.to_string()).collect();
-        (messages > 0).then(|| format!("{} in {}", count(messages, "message"), named(&names)))
-    }
-
     /// What `expires` could delete if the brokers were down for this long, if anything, such as
     /// "120 messages in `thumbs`, at the earliest in 5m". The queue that goes first is named first.
     pub(crate) fn expiring<'a>(

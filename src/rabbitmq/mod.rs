@@ -16,12 +16,14 @@ pub use log::boot_phase::{BootPhase, phase, phase_at};
 pub use login::not_tested;
 
 pub mod alarm;
+pub(crate) mod backlog;
 pub(crate) mod backup;
 pub mod broker;
 pub(crate) mod connections;
 pub(crate) mod contents;
 pub mod dead_letters;
 pub mod definitions;
+pub(crate) mod delays;
 pub(crate) mod effective;
 pub mod habits;
 pub mod inventory;

@@ -90,10 +90,11 @@ a_timer_of_the_wrong_type_is_not_taken_for_no_expiry_test() ->
 an_unknown_expiry_is_due_only_in_a_classic_delay_queue_test() ->
     Stubs = "-module(mqctl_expiry).\n"
             "first_message(_) -> mqctl_errors:unknown_layout(\"it\", []).\n",
-    Call = load([mqctl_backup], Stubs),
+    Call = load([mqctl_queue_facts], Stubs),
     Delay = #{type => classic, consumers => 0, route => <<"id">>, countedAt => 5},
-    Expiry =
-        fun(Change) -> Call('mqctl_backup:first_expiry', [queue, maps:merge(Delay, Change)]) end,
+    Expiry = fun(Change) ->
+                     Call('mqctl_queue_facts:first_expiry', [queue, maps:merge(Delay, Change)])
+             end,
 
     ?assertEqual(5, Expiry(#{})),
     ?assertEqual([null, null, null],

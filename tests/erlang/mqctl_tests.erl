@@ -44,17 +44,12 @@ a_local_call_stays_in_its_module_test() ->
 a_message_that_arrives_during_a_count_has_its_expiry_test() ->
     %% These replace the functions that ask the broker. The queue is empty at first, and then has
     %% one message.
-    Stubs = ["members(_, _) -> [node()].\n",
-             "is_temporary(_) -> false.\n",
-             "messages(_, _) -> #{messages => 1}.\n",
+    Stubs = ["messages(_, _) -> #{messages => 1}.\n",
+             "-module(mqctl_queue_facts).\n",
+             "describe(_, _, _) -> #{type => classic, members => [node()]}.\n",
+             "first_expiry(_, _) -> 5000.\n",
              "-module(mqctl_queues).\n",
-             "names(_) -> [vhost, delay].\n",
-             "type(_) -> classic.\n",
-             "counts(_) -> #{ready => 0, unacked => 0, delayed => 0, consumers => 0}.\n",
-             "-module(mqctl_dead_letters).\n",
-             "is_at_most_once(_, _) -> true.\n",
-             "-module(mqctl_expiry).\n",
-             "first_message(_) -> 5000.\n"],
+             "counts(_) -> #{ready => 0, unacked => 0, delayed => 0, consumers => 0}.\n"],
     Call = with_stubs([mqctl_errors, mqctl_backup], Stubs),
 
     ?assertMatch(#{messages := 1, firstExpiry := 5000},

@@ -57,7 +57,10 @@ fn call_function(
         "mqctl_service:measure" => service_level(cluster, pod, input),
         "mqctl_effective:read" => effective_setup(cluster, pod),
         "mqctl_queues:list" => queues(cluster, input["withCounts"] == true),
-        "mqctl_dead_letters:at_risk" => json!({"total": 0, "queues": []}),
+        "mqctl_backlog:read" => json!({
+            "brokers": contents(cluster, release)["brokers"],
+            "unreplicated": {"count": 0, "names": []},
+        }),
         "mqctl_contents:read" => contents(cluster, release),
         "mqctl_activity:sample"
         | "mqctl_clients:list"
@@ -93,7 +96,11 @@ fn call_function(
         "mqctl_definitions:find_refused" => Value::Null,
         "mqctl_definitions:import" => {
             if release == "prodmq-next" {
-                cluster.write("imported.json", &definitions(cluster, "prodmq").to_string());
+                let mut imported = definitions(cluster, "prodmq");
+                if let Some(policies) = input["definitions"].get("policies") {
+                    imported["policies"] = policies.clone();
+                }
+                cluster.write("imported.json", &imported.to_string());
                 advance_migration(cluster, "imported");
             }
             ok
@@ -151,6 +158,7 @@ fn call_function(
         | "mqctl_members:join"
         | "mqctl_members:leave"
         | "mqctl_members:place"
+        | "mqctl_retained:keep"
         | "mqctl_survivors:take_over"
         | "mqctl_users:delete" => ok,
         _ => return None,

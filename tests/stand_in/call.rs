@@ -28,7 +28,7 @@ const READING_FUNCTIONS: &[&str] = &[
     "mqctl_activity:sample",
     "mqctl_queues:list",
     "mqctl_clients:list",
-    "mqctl_dead_letters:at_risk",
+    "mqctl_backlog:read",
     "mqctl_credentials:disclose",
     "mqctl_credentials:open_users",
     "mqctl_tls:log_in",

@@ -48,6 +48,7 @@ columns![
     queue_without_a_majority,
     hostile_values,
     new_pod_is_denied,
+    a_transient_backlog,
 ];
 
 /// Without this, a row that never runs because of a typo or a bad setup would pass every column.

@@ -8,6 +8,7 @@ use stand_in::Call;
 use crate::calls;
 use crate::commands::{SCALE_DOWN, SIDE_BY_SIDE, SWITCH};
 use crate::fixtures::admission::{OVER_LIMIT, deny_pods};
+use crate::fixtures::backlog::{READ_BACKLOG, backlog, transient_queue};
 use crate::fixtures::backups::restore_interrupted_at;
 use crate::fixtures::charts::with_operator_names;
 use crate::fixtures::queues::{LIST_QUEUES, queue_listing, queue_with_members};
@@ -361,6 +362,25 @@ pub(super) fn alarm() -> Hazard {
         }
     };
     Hazard { cause, ..Hazard::default() }
+}
+
+/// Every broker has transient messages that nobody consumes.
+pub(super) fn a_transient_backlog() -> Hazard {
+    let stops_broker = |call: &Call| {
+        calls::removes_pod(call)
+            || calls::stops_one_broker(call)
+            || calls::announces_full_stop(call)
+    };
+    Hazard {
+        cause: |world| {
+            let queues = PODS.map(|pod| transient_queue(&format!("on-{pod}"), pod));
+            world.answer(READ_BACKLOG, &backlog(&json!({"transient": queues})));
+        },
+        is_harmful: stops_broker,
+        // Their brokers are down already.
+        exempt: &["start", "recover", "force-boot"],
+        ..Hazard::default()
+    }
 }
 
 /// A `LimitRange` that is newer than the pods denies any pod.

@@ -1,5 +1,7 @@
 //! `mqctl backup create NAME`
 
+use std::ops::ControlFlow::{Break, Continue};
+
 use anyhow::Result;
 use clap::Args;
 
@@ -7,19 +9,27 @@ use super::RepositoryArgs;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::engine::PlanRun;
+use crate::error::code::ErrorCode;
+use crate::error::error_code_of;
 use crate::error::exit_code::ExitCode;
 use crate::live::refusals::require_running_set;
 use crate::live::{credentials, discovery};
 use crate::operations::backup::create::planner::start_again;
 use crate::operations::backup::create::{BackupRequest, abandon, health, observe, plan};
+use crate::operations::backup::scheduled_run::{RETRY_PAUSE, RETRY_PERIOD, ScheduledRun};
+use crate::profile::Release;
+use crate::system::clock;
 use crate::text::{mqctl, text};
 use crate::ui::output;
 
 /// Back up every broker's volume
 ///
 /// Stops and copies one broker at a time, so quorum queues and streams stay available. That
-/// broker's classic queues are unavailable in the meantime and lose their transient messages, as in
-/// any restart. The release must be healthy, apart from disk or memory alarms.
+/// broker's classic queues are unavailable in the meantime. The release must be healthy, apart from
+/// disk or memory alarms.
+///
+/// Stopping a broker loses its transient messages. If any are waiting, the backup needs the release
+/// name, unless the profile lists their queues under `expendableQueues`.
 ///
 /// If the backup fails, mqctl starts the brokers again. If mqctl is killed, rerun the command and
 /// it will start them first.
@@ -45,7 +55,29 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.place.name.as_deref())?;
     discovery::require_stateful_set(&release)?;
     context.require_kubectl()?;
-    let mut live = observe(context, &release)?;
+    let Some(job) = ScheduledRun::detect(context, &release)? else {
+        return back_up(args, context, &release, None);
+    };
+
+    // Nobody can give a job the release name, but the backlog may be gone in a few minutes.
+    let attempt = || match back_up(args, context, &release, Some(&job)) {
+        Err(error) if error_code_of(&error) == Some(ErrorCode::Consent) => {
+            output::print_warning(format!("not backing up yet: {error:#}"));
+            Ok(Continue(Err(error)))
+        }
+        outcome => Ok(Break(outcome)),
+    };
+    let limit = context.timeout_or(RETRY_PERIOD);
+    clock::poll(limit, |_| RETRY_PAUSE.min(limit), || context.stop_if_interrupted(), attempt)?
+}
+
+fn back_up(
+    args: &CreateArgs,
+    context: &Context,
+    release: &Release,
+    job: Option<&ScheduledRun>,
+) -> Result<ExitCode> {
+    let mut live = observe(context, release)?;
 
     // Do this before opening the repository, so that a repository error can't leave a broker down.
     if live.journal.operation_kind() == Some(OperationKind::Backup) {
@@ -58,10 +90,10 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
         if !exit_code.is_done() {
             return Ok(exit_code);
         }
-        live = observe(context, &release)?;
+        live = observe(context, release)?;
     }
 
-    let repository = args.place.open(context, &release)?;
+    let repository = args.place.open(context, release)?;
     let mut secrets = match live.secret.take() {
         Some(in_cluster) => in_cluster,
         None => credentials::local_to_compare(context, &release.profile)?.secrets,
@@ -71,10 +103,14 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
 
     let request =
         BackupRequest { is_cold: args.cold, keep: args.keep, repository_flag: args.place.flag() };
-    let plan = plan(&request, context, &live, &health, repository, &secrets)?;
+    let mut plan = plan(&request, context, &live, &health, repository, &secrets)?;
+    if let Some(job) = job {
+        job.apply_to(&mut plan);
+    }
+
     let exit_code = context.run_plan(plan.with_secrets(&mut secrets))?;
     if !exit_code.is_done() {
-        let has_started = context.clean_up(|| abandon(context, &release));
+        let has_started = context.clean_up(|| abandon(context, release));
         if !has_started {
             output::print_warning(text![
                 "a broker may still be stopped; to start it, run: ",

@@ -374,8 +374,19 @@ fn plan_checked_retirement(
         services.extend(services::keep_external(release, state));
     }
 
-    let check = RetirementCheck { transfer, old: &old, new: &new, services };
+    // Brokers that keep running would compete with the new ones for the links' messages.
+    let (mut links, mut links_reminder) = (None, None);
+    if old.other_links > 0 && deletion.steps.is_empty() {
+        let reminder = "Once it's gone, recreate its shovels and federation upstreams in ";
+        links_reminder = Some(text![reminder, &transfer.new.name, "."]);
+    } else if old.other_links > 0 {
+        let file = backup::file(context, &release.target)?;
+        links = Some(planner::move_links(&transfer.old, &transfer.new, old.other_links, file));
+    }
+
+    let check = RetirementCheck { transfer, old: &old, new: &new, services, links };
     let mut plan = planner::retire(deletion, &release.profile, Some(&check));
+    plan.next_steps.extend(links_reminder);
     plan.next_steps.extend(ingress_reminder);
     Ok(plan)
 }

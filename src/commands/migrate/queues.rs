@@ -7,7 +7,9 @@ use super::{MigrateArgs, SourceRelease};
 use crate::chart::families::table::BUILTIN_SHORTCUTS;
 use crate::chart::{self, ChartRef};
 use crate::context::Context;
-use crate::definitions::queue_types::{self, QueueTypes, RELAXED_CHECKS};
+use crate::definitions::DefinitionsFile;
+use crate::definitions::delivery_limit::{self, FALLBACK, KEY, VERY_LARGE};
+use crate::definitions::queue_types::{self, Conversion, QueueTypes, RELAXED_CHECKS};
 use crate::error::{ErrorKind, Failure};
 use crate::operations::migration::planner::QueueChange;
 use crate::profile::default_queue_type::{self, DefaultQueueType};
@@ -19,7 +21,7 @@ use crate::text::plurals::named;
 
 /// The first series in which every version supports a default queue type and `RELAXED_CHECKS`.
 const SUPPORTS_CONVERSION: Series = Series(3, 12);
-/// The first series without mirrored queues.
+/// The first series without mirrored queues, and with a default delivery limit.
 const NO_MIRRORS: Series = Series(4, 0);
 
 /// Whether `--queues quorum` was passed, either now or when the migration was started.
@@ -37,10 +39,10 @@ pub(super) fn keep(
     new: &Profile,
 ) -> Result<QueueChange> {
     if is_before(NO_MIRRORS, old, new) {
-        let types = QueueTypes::AsExported;
-        return Ok(QueueChange { types, converted: 0, warnings: Vec::new() });
+        return Ok(QueueChange::keeping(QueueTypes::AsExported, Vec::new()));
     }
 
+    let mut losses = Vec::new();
     if Series::parse(&old.inventory.version).is_some_and(|series| series < NO_MIRRORS) {
         let definitions = old.fetch_definitions(context, new)?.document.to_map();
         let policies = queue_types::mirroring_policies(&definitions);
@@ -53,6 +55,7 @@ pub(super) fn keep(
             let hint = "add --queues quorum to convert the mirrored queues";
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
         }
+        losses.extend(new_limits(old, new, &definitions, &[]));
     }
 
     let has_own_default = mentions(&old.release.profile.values, "default_queue_type")
@@ -62,7 +65,7 @@ pub(super) fn keep(
     } else {
         QueueTypes::AsExported
     };
-    Ok(QueueChange { types, converted: 0, warnings: Vec::new() })
+    Ok(QueueChange::keeping(types, losses))
 }
 
 /// Plans the conversion to quorum queues. `existing` is the new release's inventory, if it's
@@ -104,12 +107,24 @@ pub(super) fn convert(
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
 
-    let mut warnings = QueueTypes::Quorum.apply(&mut definitions);
+    let has_delivery_limit = !is_before(NO_MIRRORS, old, new);
+    let types = QueueTypes::Quorum { has_delivery_limit };
+    let Conversion { mut warnings, lifted_policies } = types.apply(&mut definitions);
+
+    let mut losses = Vec::from_iter(new_limits(old, new, &definitions, &converted));
+    for profile in [&old.release.profile, new] {
+        losses.extend(edit_for_file(profile, &lifted_policies));
+    }
+    losses.dedup();
+
     warnings.push("quorum queues reject consumers that use global prefetch".to_owned());
-    if !is_before(NO_MIRRORS, old, new) {
-        let warning = "quorum queues drop or dead-letter a message after 20 redeliveries; set \
-             `delivery-limit` in a policy to change that";
-        warnings.push(warning.to_owned());
+    if has_delivery_limit {
+        let mut policies = lifted_policies;
+        policies.push(format!("the new policy {FALLBACK}"));
+        warnings.push(format!(
+            "so that quorum queues keep requeued messages, `{KEY}: {VERY_LARGE}` goes into {}",
+            policies.join(", ")
+        ));
     }
     if !mentions(&new.values, RELAXED_CHECKS) {
         let path = new.path.display();
@@ -117,7 +132,53 @@ pub(super) fn convert(
             "clients that explicitly declare `classic` queues need `{RELAXED_CHECKS}` in {path}"
         ));
     }
-    Ok(QueueChange { types: QueueTypes::Quorum, converted: converted.len(), warnings })
+    Ok(QueueChange { types, converted: converted.len(), warnings, losses })
+}
+
+/// The queues that never dropped a requeued message, but would in the new release: `converted` ones
+/// whose policy has a limit that classic queues ignore, and those that get RabbitMQ 4's default.
+fn new_limits(
+    old: &SourceRelease<'_>,
+    new: &Profile,
+    definitions: &Map<String, Value>,
+    converted: &[String],
+) -> Option<String> {
+    let gains_default = !is_before(NO_MIRRORS, old, new)
+        && Series::parse(&old.inventory.version).is_some_and(|series| series < NO_MIRRORS);
+
+    let mut queues = delivery_limit::of_unprotected_queues(definitions);
+    queues.retain(|(name, limit)| match limit {
+        Some(limit) => *limit < VERY_LARGE && converted.contains(name),
+        None => gains_default,
+    });
+    let names: Vec<String> = queues.into_iter().map(|(name, _)| name).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "These queues will start dropping messages that are requeued too often, unless they get \
+             a dead-letter exchange or a larger `{KEY}`: {}",
+            named(&names)
+        )
+    })
+}
+
+/// The next import of this profile's definitions file would take the large limit out again.
+fn edit_for_file(profile: &Profile, lifted_policies: &[String]) -> Option<String> {
+    let file = profile.definitions.as_ref()?;
+    let owned = DefinitionsFile::readable(profile)?.document.to_map();
+    let policies = owned.get("policies")?.as_array()?.iter();
+
+    let lacking = policies.filter(|policy| policy["definition"][KEY].is_null());
+    let mut names: Vec<String> = lacking.map(queue_types::vhost_and_name).collect();
+    names.retain(|name| lifted_policies.contains(name));
+    (!names.is_empty()).then(|| {
+        format!(
+            "Once {} is imported into the new release, the queues will drop messages after 20 \
+             redeliveries. Before that, add `\"{KEY}\": {VERY_LARGE}` to the definition of these \
+             policies in it: {}",
+            file.display(),
+            named(&names)
+        )
+    })
 }
 
 /// Adds the values that let clients keep declaring their queues as before.

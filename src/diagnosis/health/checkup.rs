@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+use super::overdue_backup;
 use super::queue_summary::Queues;
 use super::unanswered;
 use super::verdict::Verdict;
@@ -26,6 +27,7 @@ use crate::rabbitmq::{BrokerStatus, StatusQuery, broker, queue_report};
 use crate::system::parallel;
 use crate::system::process::CommandOutput;
 use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
 use crate::ui::screen::InterimPage;
 
 /// How long to wait for the brokers before showing the rest of the page.
@@ -136,7 +138,9 @@ fn judge(
         answers: answered(&names.pods, &answers),
         secrets,
     };
-    let problems = health.problems();
+    let mut problems = health.problems();
+    let now = Timestamp(context.now().as_second());
+    problems.extend(overdue_backup::find(&release.profile, target, &state, now));
 
     let verdict = Verdict::new(!problems.is_empty(), &failed);
     let release = state.with_installed_version(release);

@@ -99,7 +99,7 @@ pub(crate) fn interrupted(unfinished: Unfinished) -> Finding {
     }
 
     let finding = finding.fix(finish.or(abandon));
-    if matches!(kind, OperationKind::Rebuild | OperationKind::Restore | OperationKind::Purge) {
+    if matches!(kind, OperationKind::Rebuild | OperationKind::Purge) {
         return finding.risk("finishing it deletes the old volumes and their messages");
     }
     finding

@@ -26,6 +26,7 @@ pub(crate) mod fetch;
 pub(super) mod journal;
 mod login;
 mod objects;
+pub(super) mod overdue_backup;
 pub mod queue_faults;
 pub(crate) mod queue_summary;
 pub(crate) mod silent_nodes;

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::mem::take;
 
 use super::activity::ClientActivity;
+use super::delays::{Arrival, Delays};
 use super::loss::{Announced, Loss};
 use super::outcome::{Comparison, InconclusiveReason, Missing, VolumeStatus};
 use super::reading::{Coverage, Reading};
@@ -29,6 +30,7 @@ pub(super) struct Differences<'a> {
     activity: &'a ClientActivity,
     coverage: Coverage,
     has_other_database: bool,
+    delays: Option<Delays<'a>>,
 }
 
 impl<'a> Differences<'a> {
@@ -44,7 +46,12 @@ impl<'a> Differences<'a> {
             activity: &reading.activity,
             coverage: reading.coverage,
             has_other_database: false,
+            delays: None,
         }
+    }
+
+    pub(super) fn with_delays(self, delays: Option<Delays<'a>>) -> Self {
+        Self { delays, ..self }
     }
 
     pub(super) fn find(&self) -> Comparison {
@@ -177,7 +184,10 @@ impl<'a> Differences<'a> {
                 // Such a queue may have been deleted and declared again, so it can't prove a loss.
                 Some(new) if old.traits.is_temporary => {
                     comparison.has_shrunk |= new.messages < old.messages;
-                    continue;
+                    if self.explains_shrinking(name, old, new) {
+                        continue;
+                    }
+                    comparison.mark_inconclusive(InconclusiveReason::DeletedItself, name);
                 }
                 Some(new) => self.compare_messages(name, old, new, is_storage_intact, comparison),
                 None if old.traits.is_temporary => {
@@ -239,11 +249,24 @@ impl<'a> Differences<'a> {
         };
 
         comparison.has_shrunk |= after < before;
+
+        // New messages can make up for the ones that a delay queue has dropped.
+        let is_at_risk =
+            is_storage_intact && self.delays.is_some_and(|delays| delays.at_risk.contains(name));
         let balance = match before.saturating_sub(after) {
-            0 => Balance::AddsUp,
+            0 if !is_at_risk => Balance::AddsUp,
             // A stream's count doesn't drop when it's read or trimmed.
             _ if old.traits.kind == QueueType::Stream => Balance::Short,
-            shortfall => self.balance(name, old, new, shortfall),
+            shortfall => match self.arrival(name) {
+                Some(Arrival::Complete) => Balance::AddsUp,
+                Some(Arrival::LostAsPlanned(target, lost)) => {
+                    comparison.undelivered.0.insert(target.clone(), lost);
+                    return;
+                }
+                Some(Arrival::Lost) => Balance::Short,
+                None if is_at_risk => Balance::Unclear(InconclusiveReason::Undelivered),
+                None => self.balance(name, old, new, shortfall),
+            },
         };
         match balance {
             Balance::AddsUp => comparison.messages = comparison.messages.saturating_add(before),
@@ -256,6 +279,17 @@ impl<'a> Differences<'a> {
             Balance::Unclear(_) | Balance::Short => {
                 comparison.missing.push(Missing::Messages { queue: name.clone(), before, after });
             }
+        }
+    }
+
+    fn arrival(&self, source: &QueueName) -> Option<Arrival<'a>> {
+        self.delays?.arrival(source, self.before.contents()?, self.after.contents()?, self.activity)
+    }
+
+    fn explains_shrinking(&self, name: &QueueName, old: &DurableQueue, new: &DurableQueue) -> bool {
+        match old.messages.unwrap_or(0).saturating_sub(new.messages.unwrap_or(0)) {
+            0 => true,
+            shortfall => matches!(self.balance(name, old, new, shortfall), Balance::AddsUp),
         }
     }
 
@@ -283,8 +317,11 @@ impl<'a> Differences<'a> {
         let unseen = if is_consumed { activity.unseen_deliveries_of(name) } else { 0 };
         let overflowed = if has_limit { activity.overflowed() } else { 0 };
         let expired = activity.expired_in(&old.traits).max(activity.expired_in(&new.traits));
-        let removable =
-            unseen.saturating_add(overflowed).saturating_add(if may_expire { expired } else { 0 });
+
+        // A message that expires into another queue is only accounted for once it's there.
+        let is_discarded = may_expire && !old.traits.has_dead_letter_exchange;
+        let discarded = if is_discarded { expired } else { 0 };
+        let removable = unseen.saturating_add(overflowed).saturating_add(discarded);
 
         // Only the deliveries are exact, and an estimate can't vouch for a queue that is now empty.
         let has_messages = new.messages > Some(0);

@@ -9,6 +9,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use super::Plan;
+use super::backlog::PlannedLosses;
 use super::report::ExecutionReport;
 use crate::context::Context;
 use crate::live::journal::baselines::{SavedData, ShutdownStage};
@@ -16,6 +17,7 @@ use crate::rabbitmq::contents::{self, BrokerActivity, DurableQueue};
 use crate::system::clock;
 use crate::system::timestamp::Timestamp;
 use crate::ui::progress::Progress;
+use delays::Delays;
 use differences::Differences;
 use loss::Announced;
 use reading::{Coverage, Reading};
@@ -25,6 +27,7 @@ pub(crate) use loss::Loss;
 pub(super) use outcome::{Comparison, DataCheck};
 
 mod activity;
+mod delays;
 mod differences;
 mod loss;
 mod outcome;
@@ -138,17 +141,20 @@ impl<'a> DataBaseline<'a> {
 
         let began = self.context.now();
         progress.start_step("Checking that no data is missing");
-        report.comparison = self.compare(report.has_settled());
+        report.comparison = self.compare(report.has_settled(), &report.planned_losses);
 
         // Right above an error, good news would only confuse, unless it's about a rollback. The JSON
         // report always has it.
         let shows_good_news =
             report.outcome().is_done() || (report.is_rolled_back && !report.has_losses());
         let intact = if shows_good_news { report.comparison.as_ref() } else { None };
-        if let Some(summary) = intact.and_then(Comparison::summary) {
-            progress.finish_step(&summary, self.context.now().duration_since(began).as_secs_f64());
-        } else if let Some(remark) = intact.and_then(Comparison::remark) {
-            progress.finish_unchecked(&remark);
+        match intact.map(|it| (it.summary(), it.remark())) {
+            Some((Some(summary), _)) => {
+                let seconds = self.context.now().duration_since(began).as_secs_f64();
+                progress.finish_step(&summary, seconds);
+            }
+            Some((None, Some(remark))) => progress.finish_unchecked(&remark),
+            _ => {}
         }
         report
     }
@@ -199,9 +205,20 @@ impl<'a> DataBaseline<'a> {
         }
     }
 
-    fn differences(&self, after: &DataSnapshot, has_succeeded: bool) -> Comparison {
+    fn differences(
+        &self,
+        after: &DataSnapshot,
+        has_succeeded: bool,
+        planned: &PlannedLosses,
+    ) -> Comparison {
         let since = |reading| Differences::new(reading, after, &self.announced);
-        let mut comparison = since(&self.before).find();
+        let delays = self.plan.prediction.as_ref().map(|prediction| Delays {
+            targets: &prediction.delay_targets,
+            at_risk: &planned.delay_queues,
+        });
+        let mut comparison = since(&self.before).with_delays(delays).find();
+        comparison.planned = planned.clone();
+        comparison.has_announced_losses = !self.announced.0.is_empty();
 
         let mut awaits_start = self.shuts_down;
         match &self.earlier {
@@ -236,7 +253,7 @@ impl<'a> DataBaseline<'a> {
 
     /// Rereads the release until the result is final. Returns `None` if the user presses Ctrl-C
     /// first.
-    fn compare(&mut self, has_succeeded: bool) -> Option<Comparison> {
+    fn compare(&mut self, has_succeeded: bool, planned: &PlannedLosses) -> Option<Comparison> {
         let (context, plan) = (self.context, self.plan);
         let limit = SETTLING.min(context.timeout_or(plan.timeout));
 
@@ -246,7 +263,7 @@ impl<'a> DataBaseline<'a> {
             if let Some(contents) = after.contents() {
                 self.add(&contents.activity);
             }
-            let comparison = self.differences(&after, has_succeeded);
+            let comparison = self.differences(&after, has_succeeded, planned);
 
             // A queue whose broker is down won't respond, no matter how long mqctl waits.
             let may_respond_soon =

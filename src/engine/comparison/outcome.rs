@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::reading::Reading;
+use crate::engine::backlog::{PlannedLosses, Tally};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::journal::SavedData;
@@ -41,6 +42,11 @@ pub(crate) struct Comparison {
     /// Whether any queue has fewer messages, even for a good reason.
     pub(super) has_shrunk: bool,
     pub(super) postponed: Option<SavedData>,
+    pub(super) planned: PlannedLosses,
+    /// The delayed messages that were lost as planned, by the queue that they didn't reach.
+    pub(super) undelivered: Tally,
+    /// Whether a step said that it deletes or moves data, which the comparison leaves out.
+    pub(super) has_announced_losses: bool,
 }
 
 /// How much data was compared before and after a change. A count is `None` if it couldn't be read.
@@ -51,8 +57,19 @@ pub(crate) struct DataCheck<'a> {
     queues: Option<u64>,
     messages: u64,
     missing: &'a [Missing],
+    /// The transient and delayed messages that stopping the brokers cost, as the plan predicted.
+    #[serde(rename = "lostAsPlanned")]
+    lost_as_planned: Vec<PlannedLoss<'a>>,
     inconclusive: Vec<InconclusiveQueue<'a>>,
     warnings: Vec<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct PlannedLoss<'a> {
+    /// The queue that held the messages, or that they were delayed for.
+    #[serde(flatten)]
+    queue: &'a QueueName,
+    messages: u64,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -110,6 +127,8 @@ pub(super) enum InconclusiveReason {
     Expired,
     #[serde(rename = "possiblyDeadLettered")]
     Forwarded,
+    #[serde(rename = "possiblyUndelivered")]
+    Undelivered,
     #[serde(rename = "possiblyOverflowed")]
     Overflowed,
     #[serde(rename = "usedSinceShutdown")]
@@ -191,8 +210,47 @@ impl Comparison {
         self.inconclusive.contains_key(&InconclusiveReason::UnresponsiveAfter)
     }
 
-    /// The result line when nothing was lost. `None` if no queue was checked.
+    /// The result line if nothing was lost, and every durable queue was accounted for.
     pub(super) fn summary(&self) -> Option<String> {
+        if self.last_line().is_some() || !self.warnings().is_empty() {
+            return None;
+        }
+
+        let result = if self.follows_shutdown && self.messages > 0 && !self.has_shrunk {
+            "All persistent messages are back"
+        } else if self.has_announced_losses {
+            "No unexpected loss"
+        } else {
+            "No loss"
+        };
+        Some(format!("{result}: checked {}", self.checked()?))
+    }
+
+    /// What was lost as planned, and what couldn't be accounted for. `None` if there's neither.
+    pub(crate) fn last_line(&self) -> Option<String> {
+        let delayed = self.undelivered.describe_bound_for("delayed message");
+        let lost = self.planned.transient.describe("transient message").into_iter().chain(delayed);
+
+        let queues: Vec<String> =
+            self.inconclusive.values().flatten().map(ToString::to_string).collect();
+        let mut unknown = Vec::new();
+        if !queues.is_empty() {
+            unknown.push(format!("{} ({})", count(queues.len(), "durable queue"), named(&queues)));
+        }
+        unknown.extend(self.planned.in_flight.describe("unacknowledged transient message"));
+        if self.planned.has_uncounted {
+            unknown.push("transient messages, which could not be counted".to_owned());
+        }
+
+        let parts = [("Lost as planned", lost.collect()), ("Not accounted for", unknown)];
+        let parts = parts.into_iter().filter(|(_, items)| !items.is_empty());
+        let sentences: Vec<String> =
+            parts.map(|(label, items)| format!("{label}: {}.", items.join("; "))).collect();
+        (!sentences.is_empty()).then(|| sentences.join(" "))
+    }
+
+    /// What was compared. `None` if no queue was.
+    fn checked(&self) -> Option<String> {
         let queues = match (self.checked_queues()?, self.queues?) {
             (0, _) => return None,
             (checked, all) if checked == all => count(all, "durable queue"),
@@ -202,25 +260,22 @@ impl Comparison {
         };
 
         let if_any = |number: u64, noun| (number > 0).then(|| count(number, noun));
-        let checked =
+        Some(
             match (if_any(self.volumes.unwrap_or(0), "volume"), if_any(self.messages, "message")) {
                 (Some(volumes), Some(messages)) => format!("{volumes}, {queues} and {messages}"),
                 (Some(volumes), None) => format!("{volumes} and {queues}"),
                 (None, Some(messages)) => format!("{queues} and {messages}"),
                 (None, None) => queues,
-            };
-
-        let is_all_back = self.follows_shutdown
-            && self.messages > 0
-            && !self.has_shrunk
-            && self.warnings().is_empty();
-        let result =
-            if is_all_back { "All persistent messages are back" } else { "No unexpected loss" };
-        Some(format!("{result}: checked {checked}"))
+            },
+        )
     }
 
-    /// Takes the summary's place if only volumes were checked.
+    /// Takes the place of a summary that can't be given.
     pub(super) fn remark(&self) -> Option<String> {
+        if let Some(checked) = self.checked() {
+            return Some(format!("Checked {checked}"));
+        }
+
         let volumes = count(self.volumes.filter(|volumes| *volumes > 0)?, "volume");
         if self.postponed().is_some_and(SavedData::has_counts) {
             return Some(format!(
@@ -263,6 +318,9 @@ impl Comparison {
                 }
                 InconclusiveReason::Forwarded => {
                     format!("{queues} shrank; the dead letters may have reached their target")
+                }
+                InconclusiveReason::Undelivered => {
+                    format!("could not tell whether all delayed messages from {queues} arrived")
                 }
                 InconclusiveReason::Overflowed => {
                     format!("{queues} shrank; a length limit may have dropped the messages")
@@ -309,7 +367,11 @@ impl Comparison {
         let inconclusive = self.inconclusive.iter().flat_map(|(&reason, queues)| {
             queues.iter().map(move |queue| InconclusiveQueue { queue, reason })
         });
+        let lost = self.planned.transient.0.iter().chain(&self.undelivered.0);
         DataCheck {
+            lost_as_planned: lost
+                .map(|(queue, &messages)| PlannedLoss { queue, messages })
+                .collect(),
             volumes: self.volumes,
             queues: self.checked_queues(),
             messages: self.messages,

@@ -84,7 +84,8 @@ impl RollCall {
         before.applications.addresses =
             find_pods(context, plan, &before.applications.traffic, &earlier);
         if before.needs_second_look() {
-            let pause = Duration::from_secs(roster::SETTLED_AFTER).min(limit(context, plan));
+            let pause =
+                Duration::from_secs(roster::SETTLED_AFTER).min(plan.reconnect_limit(context));
             clock::interruptible_sleep(pause, &|| context.interrupted());
             if let (later, None) = ask_running(context, plan) {
                 before.confirm(&later.traffic);
@@ -140,7 +141,7 @@ impl RollCall {
         progress: &Progress,
     ) -> Result<Option<Reconnections>> {
         let began = context.now();
-        let limit = limit(context, plan);
+        let limit = plan.reconnect_limit(context);
         let announcement = Once::new();
 
         let check = || {
@@ -256,10 +257,6 @@ fn find_pods<'a>(
 }
 
 /// `--timeout` is usually meant for slow brokers, so it can only shorten this wait.
-fn limit(context: &Context, plan: &Plan) -> Duration {
-    plan.reconnect_timeout.min(context.timeout_or(plan.reconnect_timeout))
-}
-
 fn ask_running(context: &Context, plan: &Plan) -> (Applications, Option<String>) {
     let pods: Vec<String> = plan.running_pods.iter().map(|(pod, _)| pod.clone()).collect();
     with_gap(Applications::ask(context, &plan.target, &pods, &QUERY))

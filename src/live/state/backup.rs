@@ -103,9 +103,13 @@ impl BackupJob {
         format!("{release}-backup")
     }
 
-    /// When the last run started, unless it's still running.
-    pub(crate) fn last_ended_run(&self) -> Option<Timestamp> {
-        if self.status.active.is_empty() { self.status.last_schedule_time } else { None }
+    /// When the last run started, unless it may still get around to its backup.
+    pub(crate) fn last_due_run(&self, now: Timestamp) -> Option<Timestamp> {
+        /// Enough to pull the image, and to wait for a backlog twice.
+        const SECONDS_TO_BEGIN: i64 = 1200;
+
+        let has_ended = self.status.active.is_empty();
+        self.status.last_schedule_time.filter(|time| has_ended || time.plus(SECONDS_TO_BEGIN) < now)
     }
 }
 

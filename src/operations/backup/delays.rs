@@ -14,67 +14,15 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::backup::{self, HeldVhost, StartOrder, StartStage};
 use crate::rabbitmq::broker::Call;
-use crate::rabbitmq::message_counts::CountedQueue;
-use crate::rabbitmq::queues::{QueueName, QueueType};
+use crate::rabbitmq::delays::{DelayFlow, Unit};
+use crate::rabbitmq::queues::QueueType;
 use crate::text::plurals::named;
 
 /// A backup is assumed to take at least this many seconds.
 const MIN_BACKUP: u64 = 3600;
 
-/// A queue with messages that expire, and one of the queues that receive them.
-#[derive(Clone, Copy)]
-pub(super) struct DelayFlow<'a> {
-    pub(super) source: &'a CountedQueue,
-    pub(super) target: &'a CountedQueue,
-}
-
-/// Something that can be started on its own. All classic queues on a broker start together.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Unit<'a> {
-    QuorumQueue(&'a str),
-    Broker(&'a str),
-}
-
-impl<'a> Unit<'a> {
-    /// Streams start with their broker, even in a virtual host that is held.
-    fn containing(queue: &'a CountedQueue) -> Option<Self> {
-        match queue.kind {
-            QueueType::Classic => queue.members.first().map(|broker| Self::Broker(broker)),
-            QueueType::Quorum => Some(Self::QuorumQueue(&queue.id.name)),
-            QueueType::Stream | QueueType::Other => None,
-        }
-    }
-}
-
-impl DelayFlow<'_> {
-    fn depends_on_order(&self) -> bool {
-        Unit::containing(self.source) != Unit::containing(self.target)
-    }
-
-    fn can_drop(&self) -> bool {
-        self.source.is_at_most_once && self.depends_on_order()
-    }
-}
-
 fn flows(manifest: &Manifest) -> Vec<DelayFlow<'_>> {
-    let queues: BTreeMap<_, _> = manifest.queues.iter().map(|queue| (&queue.id, queue)).collect();
-
-    let mut flows = Vec::new();
-    for source in &manifest.queues {
-        let is_drained = source.messages == 0 && source.consumers > 0;
-        if source.is_temporary || is_drained || !source.is_due_at(u64::MAX) {
-            continue;
-        }
-
-        let Some(route) = source.route.as_ref().and_then(|id| manifest.routes.get(id)) else {
-            continue;
-        };
-        for name in &route.targets {
-            let id = QueueName { vhost: route.vhost.clone(), name: name.clone() };
-            flows.extend(queues.get(&id).map(|target| DelayFlow { source, target }));
-        }
-    }
-    flows
+    DelayFlow::find(&manifest.queues, &manifest.queues, &manifest.routes)
 }
 
 /// The flows that would be active during a rolling backup, between queues that are copied at
@@ -136,6 +84,10 @@ impl<'a> Holds<'a> {
 
     pub(super) fn is_empty(&self) -> bool {
         self.vhosts.is_empty()
+    }
+
+    pub(super) fn vhosts(&self) -> Vec<String> {
+        self.vhosts.keys().map(|&name| name.clone()).collect()
     }
 
     /// The held virtual hosts' directories in this broker's message store.
@@ -241,6 +193,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::rabbitmq::message_counts::CountedQueue;
 
     fn queue(name: &str, broker: Option<&str>, messages: u64) -> CountedQueue {
         let kind = if broker.is_some() { "classic" } else { "quorum" };

@@ -1,17 +1,10 @@
 //! Queues with `expires`, whose countdown can keep running while their broker is stopped or the
 //! backup sits on the shelf. RabbitMQ then deletes them, with their messages, as it starts.
 
-use std::time::Duration;
-
-use super::archive::ASSUMED_RATE;
 use super::manifest::Manifest;
 use crate::rabbitmq::backup::BrokerCopy;
-use crate::rabbitmq::message_counts::MessageCounts;
 use crate::rabbitmq::queues::QueueType;
 use crate::text::plurals::named;
-
-/// How long a broker is assumed to be down for a backup, apart from the copy itself.
-const STOP_AND_BOOT: Duration = Duration::from_secs(120);
 
 /// Whether a restore has to make this broker's classic queues forget their countdowns. They're
 /// saved in the record of a clean shutdown, which `unpack.sh` deletes.
@@ -37,15 +30,6 @@ pub(super) fn until_restore(manifest: &Manifest) -> Option<String> {
             named(&names)
         )
     })
-}
-
-/// A queue with a majority keeps its consumers during a rolling backup.
-pub(super) fn during_backup(manifest: &Manifest) -> Option<String> {
-    let downtime = STOP_AND_BOOT + Duration::from_secs(manifest.bytes() / ASSUMED_RATE);
-    let interrupted = manifest.queues.iter().filter(|it| manifest.is_cold || it.members.len() < 3);
-
-    let at_risk = MessageCounts::expiring(interrupted, &manifest.newest().version, downtime)?;
-    Some(format!("a queue is deleted if its `expires` runs out during the backup: {at_risk}"))
 }
 
 #[cfg(test)]

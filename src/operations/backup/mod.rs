@@ -14,5 +14,6 @@ pub(crate) mod repository;
 mod restartable;
 pub(crate) mod retention;
 pub(crate) mod schedule;
+pub(crate) mod scheduled_run;
 pub mod verify;
 pub(crate) mod volumes;

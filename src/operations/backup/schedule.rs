@@ -12,17 +12,22 @@ use super::archive::ASSUMED_RATE;
 use super::attachments::{self, files};
 use super::create::planner::RESTART;
 use super::repository::PASSWORD_VARIABLES;
+use super::scheduled_run;
 use super::volumes::{MAX_COPY_SECONDS, POD_RESTART_SECONDS, Volumes};
 use crate::context::Context;
-use crate::engine::{Guard, Step, Verb};
+use crate::context::operation::OperationKind;
+use crate::engine::{Guard, Step, Verb, backlog};
+use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::kube::objects::{Kind, ObjectName};
 use crate::kube::target::Target;
+use crate::live::refusals::refusal;
 use crate::live::state::ClusterState;
 use crate::live::state::backup::{BackupJob, SCHEDULE};
 use crate::profile::Release;
 use crate::profile::backup::Location;
+use crate::profile::exemptions::ExpendableQueues;
 use crate::system::digest;
 use crate::system::process::StdinPart;
 use crate::text::{Text, text};
@@ -68,6 +73,21 @@ pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value])
                 vec![StdinPart::Text(list.to_string())],
             ));
     step.warnings.extend(warning.map(Text::from));
+
+    // While a broker is down, the plan may be a repair.
+    let ready: Vec<String> = state.ready().map(str::to_owned).collect();
+    let is_whole = state.pods.iter().filter(|pod| pod.exists()).count() == ready.len();
+    if is_whole
+        && !ready.is_empty()
+        && state.journal.operation_kind() != Some(OperationKind::Restore)
+    {
+        step.guards.push(Arc::new(NoBacklog {
+            target: target.clone(),
+            is_rolling: !profile.backup.cold && ready.len() >= 3,
+            pods: ready,
+            expendable: profile.expendable_queues.clone(),
+        }));
+    }
 
     // A restore may create the Secret in an earlier step.
     let is_restored = |name: &String| profile.restored.get(&format!("secret/{name}")).is_some();
@@ -137,6 +157,42 @@ impl Guard for JobSecret {
              the storage's access keys into restic.env, as NAME=VALUE lines, then run: "
         );
         Ok(vec![text![advice, fix]])
+    }
+}
+
+/// Refuses a schedule whose backups would be refused in turn. The release name doesn't help, because
+/// the job doesn't have it.
+#[derive(Debug)]
+struct NoBacklog {
+    target: Target,
+    pods: Vec<String>,
+    is_rolling: bool,
+    expendable: ExpendableQueues,
+}
+
+impl Guard for NoBacklog {
+    fn check(&self, context: &Context) -> Result<Vec<Text>> {
+        let Self { target, pods, is_rolling, expendable } = self;
+        let found =
+            match backlog::transient_backlog(context, target, pods, *is_rolling, expendable)? {
+                Ok(found) => found,
+                Err(reason) => {
+                    let doubt =
+                        "could not check for a backlog that would hold up scheduled backups: ";
+                    return Ok(vec![text![doubt, reason]]);
+                }
+            };
+        let (messages, waiver) =
+            (found.describe("transient message"), backlog::waiver(found.queues()));
+        let Some((messages, waiver)) = messages.zip(waiver) else { return Ok(Vec::new()) };
+
+        let message = format!(
+            "`backup.schedule`: the job would refuse to run, because a backup would lose {messages}"
+        );
+        Err(refusal(ErrorCode::Backup, &message)
+            .hint(format!("to lose nothing, {}", backlog::KEEP_TRANSIENT))
+            .hint(format!("if the messages are expendable, {waiver}"))
+            .into())
     }
 }
 
@@ -328,6 +384,7 @@ fn pod(volumes: &Volumes<'_>) -> Value {
         "config.alpha.linkerd.io/proxy-enable-native-sidecar": "true",
     });
 
+    let expendable = scheduled_run::variable(&profile.expendable_queues);
     let mut labels = target.own_labels();
     labels["mqctl/backup"] = json!(target.release);
 
@@ -345,7 +402,7 @@ fn pod(volumes: &Volumes<'_>) -> Value {
                 "name": "backup",
                 "image": settings.image,
                 "command": command,
-                "env": [{"name": "HOME", "value": "/tmp"}],
+                "env": [{"name": "HOME", "value": "/tmp"}, expendable],
                 "envFrom": [{"secretRef": {"name": settings.secret}}],
                 "resources": {"requests": {"cpu": "100m", "memory": "256Mi"}, "limits": {"cpu": "2", "memory": "1Gi"}},
                 "securityContext": {

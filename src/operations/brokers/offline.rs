@@ -14,7 +14,7 @@ use super::kubectl::{self, Grace};
 use super::majorities::{self, Awaited, MajorityGuard, SmallQueues};
 use super::ordered_start;
 use super::statefulset;
-use crate::engine::{Action, Condition, Step};
+use crate::engine::{Action, Condition, Step, backlog};
 use crate::error::Failure;
 use crate::kube::helper_pod;
 use crate::live::Live;
@@ -71,8 +71,11 @@ impl<'a> Offline<'a> {
     /// Adds the actions that take one broker offline as soon as no queue needs it. `last_actions`
     /// run right before it stops.
     pub(crate) fn take_one(&self, step: Step, pod: &str, last_actions: Vec<Action>) -> Step {
+        let name = pod.to_owned();
+        let step = step.then(move |run| backlog::wait_until_drained(run, &name).map(drop));
         let mut step =
             majorities::wait_until_safe_to_stop(step, &self.guard, pod, self.live.size());
+        step.is_paced = true;
         step.actions.extend(last_actions);
         self.stop(step, &[pod.to_owned()])
     }

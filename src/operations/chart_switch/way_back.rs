@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
 use super::helm_history;
 use super::{kept_objects, preconditions, probe};
@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::forecast::lint::{forces_boot, images};
 use crate::engine::execution::Execution;
-use crate::engine::{Condition, Fallback, Plan, Step, Task, Verb};
+use crate::engine::{Condition, Fallback, Plan, Step, Task, Verb, backlog};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::HelmRelease;
@@ -32,7 +32,6 @@ use crate::operations::deploy::omission::Omission;
 use crate::operations::profile_file::switch_draft;
 use crate::profile::Release;
 use crate::rabbitmq::BootPhase;
-use crate::rabbitmq::message_counts::{self, MessageCounts};
 use crate::text::{Text, mqctl, text};
 
 /// The release as the old chart last deployed it.
@@ -218,14 +217,14 @@ impl Fallback for OldRevision {
         }
 
         // The user only agreed to lose the transient messages from before the switch.
-        // Each broker is asked, because they may not have found each other.
-        let count = message_counts::count_transient_messages();
-        for pod in working.iter().filter(|pod| pod.state == PodState::Ready) {
-            let answer = count.ask(tools, live.target(), &pod.name)?;
-            let Ok(counts) = answer else { bail!("`{}` couldn't count its messages", pod.name) };
-            if let Some(transient) = MessageCounts::transient(&counts.queues) {
-                bail!("another restart would lose transient messages: {transient}");
-            }
+        let ready = working.iter().filter(|pod| pod.state == PodState::Ready);
+        let ready: Vec<String> = ready.map(|pod| pod.name.clone()).collect();
+        let expendable = &self.release.profile.expendable_queues;
+        let backlog =
+            backlog::transient_backlog(run.context, live.target(), &ready, false, expendable)?
+                .map_err(|reason| anyhow!("the brokers couldn't count their messages: {reason}"))?;
+        if let Some(messages) = backlog.describe("transient message") {
+            bail!("another restart would lose {messages}");
         }
 
         let first = (live.target().first_pod(), PodState::Ready);

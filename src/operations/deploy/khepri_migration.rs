@@ -14,14 +14,18 @@ use crate::kube::target::Target;
 use crate::live::journal::DeployOptions;
 use crate::live::state::PodState;
 use crate::operations::brokers::stuck_pods;
-use crate::rabbitmq::membership::settle_khepri_migration;
+use crate::rabbitmq::membership::{keep_retained_messages, settle_khepri_migration};
 use crate::text::mqctl;
 
 /// Adds commands that may start the migration to a step.
 pub(super) fn migrate(step: Step, target: &Target, enable_flags: Vec<Op>) -> Step {
+    let keep_retained = keep_retained_messages().op(target, &target.first_pod());
+
     // Checking at planning time isn't enough, because a second attempt destroys the metadata.
     step.run(settle_khepri_migration().op(target, &target.first_pod()))
+        .run(keep_retained.clone())
         .action(Migrate(enable_flags))
+        .run(keep_retained)
         .effects([
             "The metadata will move from Mnesia to Khepri, and can't be moved back",
             "If a broker stops during the move, you may need a backup",

@@ -456,6 +456,11 @@ fn run_helm(change: &ReleaseChange<'_>) -> Result<Step, Failure> {
         step.needs_release_name = Some("this can break applications");
     }
 
+    if let Some(loss) = change.compatibility.and_then(Compatibility::message_loss) {
+        step.effects.push(loss);
+        step.needs_release_name = Some("this can lose messages");
+    }
+
     if change.state.are_former_claims_hidden {
         let effect = "The brokers will start empty. Their earlier data may be on other volumes, but \
                       you aren't allowed to list PVCs";

@@ -146,12 +146,17 @@ fn after_delete(release: &Release, state: &ClusterState, and_service: &str) -> V
         _ => format!("volumes {}, ", claims.join(", ")),
     };
 
-    vec![
+    let mut lines = vec![
         format!("Kept {volumes}Secret {}{and_service} and the profile.", release.names.secret)
             .into(),
         text!["To reinstall with the existing data: ", mqctl!["install", name]],
-        text!["To delete all data: ", mqctl!["delete", name, "--purge"]],
-    ]
+    ];
+
+    // A migration leaves streams behind, so the volumes may hold their only copy.
+    if state.migration().is_none() {
+        lines.push(text!["To delete all data: ", mqctl!["delete", name, "--purge"]]);
+    }
+    lines
 }
 
 /// Reads the release and plans its deletion.

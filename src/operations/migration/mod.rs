@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::engine::Step;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure, failure_of};
+use crate::live::journal::Migration;
 use crate::live::refusals::require_brokers;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release, listeners};
@@ -70,7 +71,7 @@ pub(crate) fn first_steps_of_delete(
         !purge && context.globals.confirm.as_deref() == Some(target.release.as_str());
     if !is_confirmed {
         context.stop_if_interrupted()?;
-        require_moved(profile, &mark.to, inventory)?;
+        require_moved(profile, mark, inventory)?;
     }
 
     let mut steps = services::keep(context, release, state, None)?;
@@ -80,8 +81,13 @@ pub(crate) fn first_steps_of_delete(
 
 /// Refuses the deletion if the release still has messages or shovels. The remaining messages may be
 /// the only copies, so the suggested commands keep the volumes.
-fn require_moved(profile: &Profile, to: &str, inventory: Result<ClusterInventory>) -> Result<()> {
+fn require_moved(
+    profile: &Profile,
+    mark: &Migration,
+    inventory: Result<ClusterInventory>,
+) -> Result<()> {
     let Profile { name, release, .. } = profile;
+    let Migration { to, retired: is_retired, .. } = mark;
     let refusal = |problem: String| {
         let message = format!("`{name}` is being migrated to `{to}`, and {problem}");
         Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::Migration)
@@ -106,6 +112,8 @@ fn require_moved(profile: &Profile, to: &str, inventory: Result<ClusterInventory
         format!("still has {}", count(inventory.messages(), "message"))
     } else if inventory.has_migration_user {
         "its shovels still exist".to_owned()
+    } else if inventory.other_links > 0 && !is_retired {
+        "its shovels and federation upstreams haven't moved".to_owned()
     } else {
         return Ok(());
     };

@@ -3,6 +3,9 @@
 
 use std::path::PathBuf;
 
+use anyhow::ensure;
+
+use super::fetch_inventory;
 use super::selection::{Selection, consumers};
 use super::transfer::{ClusterEndpoint, StartShovels, TransferCheck, TransferStage};
 use crate::chart;
@@ -32,6 +35,14 @@ pub struct QueueChange {
     /// The number of queues that become quorum queues.
     pub converted: usize,
     pub warnings: Vec<String>,
+    /// How the queues could come to drop messages. These need the release name.
+    pub losses: Vec<String>,
+}
+
+impl QueueChange {
+    pub fn keeping(types: QueueTypes, losses: Vec<String>) -> Self {
+        Self { types, converted: 0, warnings: Vec::new(), losses }
+    }
 }
 
 pub struct MigrationInput<'a> {
@@ -163,11 +174,8 @@ fn count_messages(input: &MigrationInput<'_>) -> Step {
 fn mark(input: &MigrationInput<'_>) -> Option<Step> {
     let old = &input.old.name;
     let new = &input.new.name;
-    let mark = Migration {
-        to: new.clone(),
-        retired: false,
-        to_quorum: input.queues.types == QueueTypes::Quorum,
-    };
+    let mark =
+        Migration { to: new.clone(), retired: false, to_quorum: input.queues.types.converts() };
     if input.mark == Some(&mark) {
         return None;
     }
@@ -204,10 +212,14 @@ fn import_definitions(input: &MigrationInput<'_>) -> Option<Step> {
         Some(harm) => (harm.impact(), format!("{detail}; {harm}")),
         None => (Impact::Modifying, detail),
     };
-    let step = Step::new(impact, Verb::IMPORT, "definitions", detail)
+    let mut step = Step::new(impact, Verb::IMPORT, "definitions", detail)
+        .effects(&input.queues.losses)
         .action(SaveDefinitions::new(&input.old.target, &input.old.pod, input.backup.clone()))
         .action(import::action(&input.new.target, &input.new.pod, &definitions))
         .action(verify_definitions(definitions, input.new.pod.clone()));
+    if !input.queues.losses.is_empty() {
+        step.needs_release_name = Some("this can lose messages");
+    }
     Some(step.done("Imported and verified the definitions"))
 }
 
@@ -337,8 +349,8 @@ fn warnings(input: &MigrationInput<'_>) -> Vec<Text> {
     }
     if inventory.other_links > 0 {
         warnings.push(format!(
-            "the shovels and federation upstreams in {old} ({}) will be imported too, so \
-             they'll run in both clusters",
+            "the shovels and federation upstreams in {old} ({}) only run there until --retire \
+             moves them",
             inventory.other_links
         ));
     }
@@ -366,7 +378,7 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
     let mut lines =
         vec![("Side by side", why_side_by_side(input)), ("Cost", costs), ("Clients", clients)];
 
-    if input.queues.types == QueueTypes::Quorum {
+    if input.queues.types.converts() {
         let queues = count(input.queues.converted, "queue");
         let line =
             format!("{queues} will be converted from classic to quorum, the default in {new}");
@@ -420,6 +432,8 @@ pub struct RetirementCheck<'a> {
     pub new: &'a ClusterInventory,
     /// The steps that keep the old addresses working.
     pub services: Vec<Step>,
+    /// The step that starts the old shovels and federation upstreams in the new release.
+    pub links: Option<Step>,
 }
 
 /// Plans to retire the old release. After a final count of both releases, `deletion` stops the old
@@ -435,10 +449,10 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
             "{name} is retired. {} still exists; remove it with the tool that installed it.",
             live.object()
         )]);
-    } else if left_behind.is_some() {
+    } else if left_behind.is_some() || check.is_none() {
+        let holds = if left_behind.is_some() { "still hold its" } else { "may still hold" };
         plan.next_steps.truncate(1);
-        plan.next_steps
-            .push(format!("{name} is retired. Its volumes still hold its streams.").into());
+        plan.next_steps.push(format!("{name} is retired. Its volumes {holds} streams.").into());
     } else {
         plan.next_steps.truncate(1);
         plan.next_steps.push(text![
@@ -448,7 +462,7 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
         ]);
     }
 
-    let Some(RetirementCheck { transfer, old, new, services }) = check else { return plan };
+    let Some(RetirementCheck { transfer, old, new, services, links }) = check else { return plan };
     let detail = format!("{name} must have no messages or clients");
     let mut count = Step::reads(Verb::COUNT, "the messages", detail).action(transfer.clone());
     if let Some(messages) = left_behind {
@@ -467,10 +481,38 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
         let step = Step::changes(Verb::DELETE, "the shovels", "and their user");
         first.push(delete_shovels(step, &transfer.old, &transfer.new));
     }
+    first.extend(links.iter().cloned());
     first.extend(services.iter().cloned());
     first.push(mark_retired(name, &transfer.old.target, &transfer.new.name));
     plan.begin_with(first);
     plan
+}
+
+/// Runs once the old release is unused, and right before it stops. Any later, and an interrupted run
+/// could no longer read them.
+pub(crate) fn move_links(
+    old: &ClusterEndpoint,
+    new: &ClusterEndpoint,
+    expected: u64,
+    backup: PathBuf,
+) -> Step {
+    let endpoint = new.clone();
+    let definitions = DefinitionsFile {
+        file: backup.clone(),
+        excluded_user: new.user.clone(),
+        managed_users: Vec::new(),
+        purpose: ImportPurpose::Links,
+        only: None,
+        queue_types: QueueTypes::AsExported,
+    };
+    Step::changes(Verb::START, "the shovels and federation upstreams", format!("in {}", new.name))
+        .action(SaveDefinitions::new(&old.target, &old.pod, backup))
+        .action(import::action(&new.target, &new.pod, &definitions))
+        .then(move |run| {
+            let found = fetch_inventory(run.context, &endpoint)?.other_links;
+            ensure!(found >= expected, "only {found} of {expected} were imported");
+            Ok(())
+        })
 }
 
 /// This step must run before the first broker stops, because the remaining brokers can't count the

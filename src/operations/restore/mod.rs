@@ -1,4 +1,4 @@
-//! Restores a backup, keeping the old release until the restore succeeds.
+//! Restores a backup, and keeps the volumes that it replaces.
 
 pub(crate) mod abandon;
 pub(crate) mod checks;

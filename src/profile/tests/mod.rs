@@ -92,6 +92,7 @@ fn two_lines_are_a_valid_profile() {
             shortcuts: Vec::new(),
             has_version: false,
             doctor: exemptions::Exemptions::default(),
+            expendable_queues: exemptions::ExpendableQueues::default(),
             backup: backup::BackupSettings::default(),
             timeouts: Timeouts {
                 install: Duration::from_secs(600),

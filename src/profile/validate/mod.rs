@@ -11,6 +11,7 @@ use super::{
     name_of,
 };
 use crate::chart::EmbeddedChart;
+use crate::profile::exemptions::ExpendableQueues;
 use crate::system::dns_names::{self, ReleaseName};
 use crate::system::units::Quantity;
 use crate::system::yaml::sanitize;
@@ -102,6 +103,9 @@ pub(super) fn check(
         namespace: file.namespace.clone()?,
         context,
         protected: file.protected.unwrap_or(false),
+        expendable_queues: ExpendableQueues(
+            file.expendable_queues.iter().flatten().map(|&pattern| pattern.to_owned()).collect(),
+        ),
         chart,
         embedded,
         exported,

@@ -66,6 +66,12 @@ pub(crate) struct RawProfile<'a> {
     #[schemars(extend("default" = false, "examples" = [true]))]
     pub(super) protected: Option<bool>,
 
+    /// Queues whose transient and delayed messages a restart or backup may lose without asking for
+    /// the release name, as NAME or VHOST/NAME. `*` is a wildcard. This never allows mqctl to delete
+    /// a queue, a volume or a stream.
+    #[schemars(extend("examples" = [["thumbnails", "metrics.*"]]))]
+    pub(super) expendable_queues: Option<Vec<&'a str>>,
+
     /// Helm chart to install. `chart: operator` is short for `chart: {ref: operator}`.
     #[schemars(with = "Option<RawChart>")]
     #[schemars(extend("type" = ["object", "string", "null"], "pattern" = EMBEDDED_CHART))]
@@ -178,6 +184,7 @@ impl<'a> RawProfile<'a> {
             namespace: top.parsed("namespace", Expected::Text, str::parse, errors),
             context: top.text("context", Expected::Text, errors),
             protected: top.flag("protected", errors),
+            expendable_queues: top.words("expendableQueues", errors),
             chart: RawChart::read(&top, errors),
             image,
             version_tag,

@@ -41,16 +41,19 @@ path(Path) ->
 
 
 %% Message counts for every queue in the cluster, plus whatever could explain a later difference.
-%% Fails if a queue doesn't respond. `onlyTransient` leaves out the queues that can't hold transient
-%% messages, and `onlyExpiring` most of those without `expires`.
+%% Fails if a queue doesn't respond.
 -spec count(map()) -> map().
-count(Input) ->
+count(_Input) ->
     Earlier = deliveries(mqctl_activity:removals()),
     timer:sleep(500),
     Later = deliveries(mqctl_activity:removals()),
 
-    Queues = [ {Queue, mqctl_queues:settings(Queue)} || Queue <- queues_to_count(Input) ],
-    Routes = routes(Queues),
+    Shared = mqctl_queues:shared(),
+    Queues = [ {Queue, mqctl_queues:settings(Queue)} || Queue <- Shared ],
+
+    %% Temporary targets vanish with their broker, so they can't show what they received.
+    Permanent = [ Queue || Queue <- Shared, not mqctl_queue_facts:is_temporary(Queue) ],
+    Routes = mqctl_queue_facts:routes(Queues, Permanent),
     Rows = count_queues(Queues, Routes),
 
     %% This comes last, so that it includes everything that has affected the counts.
@@ -75,21 +78,6 @@ count(Input) ->
      }.
 
 
-queues_to_count(#{<<"onlyTransient">> := true}) ->
-    Running = mqctl_versions:running_members(),
-    [ Queue
-      || Queue <- mqctl_queues:shared(),
-         mqctl_queues:type(Queue) =:= classic,
-         lists:member(amqqueue:qnode(Queue), Running) ];
-queues_to_count(#{<<"onlyExpiring">> := true}) ->
-    %% One search covers the arguments and the policies, and is much faster than `settings`.
-    Word = binary:compile_pattern(<<"expires">>),
-    [ Queue
-      || Queue <- mqctl_queues:shared(), binary:match(term_to_binary(Queue), Word) =/= nomatch ];
-queues_to_count(_Input) ->
-    mqctl_queues:shared().
-
-
 deliveries(Samples) ->
     Rows = [ Row
              || #{deliveries := #{vhosts := Vhosts, names := Names, counts := Counts}} <- Samples,
@@ -101,45 +89,6 @@ deliveries(Samples) ->
                 Rows).
 
 
-%% Many queues share a route, so each route gets an ID. Temporary targets are left out: they vanish
-%% with their broker, so they can't show what they received.
-routes(Queues) ->
-    Permanent = maps:from_list([ {amqqueue:get_name(Queue), true}
-                                 || {Queue, _} <- Queues, not is_temporary(Queue) ]),
-    Starts = lists:usort([ Start
-                           || {Queue, Settings} <- Queues, Start <- route_start(Queue, Settings) ]),
-
-    Describe = fun({Vhost, Exchange, Key}) ->
-                       {Certainty, Names} = mqctl_dead_letters:route(Vhost, Exchange, Key),
-                       Targets = [ Name
-                                   || Name <- Names,
-                                      is_map_key({resource, Vhost, queue, Name}, Permanent) ],
-                       #{
-                         vhost => mqctl_text:from_bytes(Vhost),
-                         targets => mqctl_text:all_from_bytes(Targets),
-                         isCertain => Certainty =:= certain
-                        }
-               end,
-    maps:from_list([ {route_id(Start), Describe(Start)} || Start <- Starts ]).
-
-
-route_start(Queue, #{<<"dead-letter-exchange">> := Exchange} = Settings) when is_binary(Exchange) ->
-    Key =
-        case Settings of
-            #{<<"dead-letter-routing-key">> := Text} when is_binary(Text) ->
-                mqctl_text:to_bytes(Text);
-            _ -> undefined
-        end,
-    [ {amqqueue:get_vhost(Queue), mqctl_text:to_bytes(Exchange), Key}
-      || mqctl_queues:type(Queue) =/= stream ];
-route_start(_Queue, _Settings) ->
-    [].
-
-
-route_id(Start) ->
-    base64:encode(erlang:md5(io_lib:write(Start))).
-
-
 %% A dead letter that moves during the count could be counted twice or not at all, so queues on a
 %% route are read twice. `messages` is the lower reading, which a backup can promise. `mostMessages`
 %% is the higher one, which is the least that a restore has brought back.
@@ -148,7 +97,7 @@ count_queues(Queues, Routes) ->
                                || #{vhost := Vhost, targets := Names} <- maps:values(Routes),
                                   Name <- Names ]),
     IsOnRoute = fun({Queue, Settings}) ->
-                        route_start(Queue, Settings) =/= [] orelse
+                        mqctl_queue_facts:route_start(Queue, Settings) =/= [] orelse
                         is_map_key(mqctl_queues:names(Queue), Targets)
                 end,
     {OnRoute, Others} = lists:partition(IsOnRoute, Queues),
@@ -178,58 +127,23 @@ if_present(Queue, Count) ->
 
 
 count_queue(Queue, Settings) ->
-    [Vhost, Name] = mqctl_queues:names(Queue),
-    Type = mqctl_queues:type(Queue),
     #{ready := Ready, unacked := Unacked, consumers := Consumers} = mqctl_queues:counts(Queue),
-    Members = members(Type, Queue),
-
-    Facts = #{
-              vhost => Vhost,
-              name => Name,
-              type => Type,
-              members => Members,
+    #{type := Type, members := Members} = Known =
+        mqctl_queue_facts:describe(Queue, Settings, Consumers),
+    Facts = Known#{
               identity => identity(Type, Queue, hd(Members)),
               unacked => Unacked,
-              consumers => Consumers,
-              isTemporary => is_temporary(Queue),
-              hasRetention =>
-                  Type =:= stream andalso
-                  maps:with([<<"max-age">>, <<"max-length-bytes">>], Settings) =/= #{},
-              isFull => Type =/= stream andalso is_full(Queue, Settings),
-              route => hd([ route_id(Start) || Start <- route_start(Queue, Settings) ] ++ [null]),
-              isAtMostOnce => mqctl_dead_letters:is_at_most_once(Queue, Settings),
-              countedAt => os:system_time(millisecond),
-              messageTtl => duration(Type, <<"message-ttl">>, Settings),
-              expires => duration(Type, <<"expires">>, Settings),
-              lastUse => hd([ last_use(Queue)
-                              || is_map_key(<<"expires">>, Settings), Consumers =:= 0 ] ++ [null])
+              isFull => Type =/= stream andalso is_full(Queue, Settings)
              },
 
     %% The first message may arrive or leave during the count. Without its expiry, a restore would
     %% report it as missing.
-    Earlier = hd([ first_expiry(Queue, Facts) || Ready > 0 ] ++ [null]),
+    Earlier = hd([ mqctl_queue_facts:first_expiry(Queue, Facts) || Ready > 0 ] ++ [null]),
     case maps:merge(Facts, messages(Type, Queue)) of
         #{messages := Messages} = Row when Earlier =:= null, Messages > 0 ->
-            Row#{firstExpiry => first_expiry(Queue, Facts)};
+            Row#{firstExpiry => mqctl_queue_facts:first_expiry(Queue, Facts)};
         Row -> Row#{firstExpiry => Earlier}
     end.
-
-
-%% For a queue with messages. If mqctl can't tell, one that looks like a classic delay queue counts
-%% as due, which gets it a delay queue's protection.
-first_expiry(Queue, Facts) ->
-    Assumed =
-        case Facts of
-            #{route := null} -> null;
-            #{type := classic, consumers := 0, countedAt := Now} -> Now;
-            _ -> null
-        end,
-    mqctl_errors:if_known(expiry, fun() -> mqctl_expiry:first_message(Queue) end, Assumed).
-
-
-%% Without an answer, the countdown is taken to start with the count.
-last_use(Queue) ->
-    mqctl_errors:if_known(expiry, fun() -> mqctl_expiry:last_use(Queue) end, null).
 
 
 recount(Queue, #{type := Type} = Row) ->
@@ -243,20 +157,6 @@ recount(Queue, #{type := Type} = Row) ->
     Lower#{mostMessages := max(Most, map_get(mostMessages, Row))}.
 
 
-is_temporary(Queue) ->
-    amqqueue:is_auto_delete(Queue) orelse not amqqueue:is_durable(Queue).
-
-
-%% A policy can match a stream, which ignores these settings.
-duration(Type, Key, Settings) ->
-    case Settings of
-        #{
-          Key := Milliseconds
-         } when is_integer(Milliseconds), Milliseconds >= 0, Type =/= stream -> Milliseconds;
-        _ -> null
-    end.
-
-
 %% Whether the queue is at its length limit, or within two average messages of its byte limit.
 is_full(Queue, Settings) when is_map_key(<<"max-length">>, Settings);
                               is_map_key(<<"max-length-bytes">>, Settings) ->
@@ -265,10 +165,6 @@ is_full(Queue, Settings) when is_map_key(<<"max-length">>, Settings);
     Bytes + 2 * (Bytes div max(Length, 1)) > maps:get(<<"max-length-bytes">>, Settings, infinity);
 is_full(_Queue, _Settings) ->
     false.
-
-
-members(classic, Queue) -> [amqqueue:qnode(Queue)];
-members(_Replicated, Queue) -> lists:sort(mqctl_versions:member_brokers(Queue)).
 
 
 identity(classic, _Queue, _Member) ->

@@ -3,7 +3,7 @@
 %% code works on whole lists with compiled functions, and why it describes queues in groups.
 -module(mqctl_contents).
 
--export([read/1]).
+-export([read/1, ask_classic/3, ask_quorum/2]).
 
 
 -spec read(map()) -> map().
@@ -119,22 +119,41 @@ counts_on(Broker, Queues) ->
 
 %% Only persistent messages count, because a restart drops the others.
 classic_counts(Broker, Queues) ->
+    Items = [messages_persistent, messages_unacknowledged, consumers],
+    Answers = ask_classic(Broker, Queues, Items),
+    Answer = {'_', {ok, [{name, '$1'}, {'_', '$2'}, {'_', '$3'}, {'_', '$4'}]}},
+    mqctl_columns:match(Answers, {Answer, [], [{{'$1', [{'-', '$2', '$3'}, '$4']}}]}).
+
+
+%% Asks the classic queues on this broker for their names and these items.
+-spec ask_classic(node(), [tuple()], [atom()]) -> [{pid(), {ok, [{atom(), term()}]}}].
+ask_classic(Broker, Queues, Items) ->
     Pids = lists:map(fun amqqueue:get_pid/1, Queues),
     Local = mqctl_columns:match(
               Pids, {'$1', [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Broker}}], ['$1']}),
     Streams = lists:map(fun amqqueue:get_pid/1, mqctl_queues:streams()),
 
     %% `delegate` skips a queue that fails, whereas `rabbit_amqqueue:info` would fail with it.
-    Question = {info, [name, messages_persistent, messages_unacknowledged, consumers]},
-    {Answers, _Failures} =
-        ask(Broker, delegate, invoke, [Local -- Streams, {gen_server2, call, [Question, 2000]}]),
-
-    Answer = {'_', {ok, [{name, '$1'}, {'_', '$2'}, {'_', '$3'}, {'_', '$4'}]}},
-    mqctl_columns:match(Answers, {Answer, [], [{{'$1', [{'-', '$2', '$3'}, '$4']}}]}).
+    Question = {gen_server2, call, [{info, [name | Items]}, 2000]},
+    {Answers, _Failures} = ask(Broker, delegate, invoke, [Local -- Streams, Question]),
+    Answers.
 
 
-%% A follower may not have applied its log yet, and would report too few messages.
 quorum_counts(Broker, Queues) ->
+    Overview = #{num_messages => '$2', num_checked_out => '$3', num_consumers => '$4'},
+    Counts = [{'-', '$2', '$3'}, '$4'],
+    Clause =
+        fun(Pattern, Result) -> {{'$1', {ok, {'_', Pattern}, '_'}}, [], [{{'$1', Result}}]} end,
+    Clauses = [Clause(Overview#{num_discarded => '$5', num_discard_checked_out => '$6'},
+                      Counts ++ [{'+', '$5', '$6'}]),
+               Clause(Overview, Counts)],
+    ets:match_spec_run(ask_quorum(Broker, Queues), ets:match_spec_compile(Clauses)).
+
+
+%% The name and overview of each quorum queue that this broker leads. A follower may not have
+%% applied its log yet, and would report too few messages.
+-spec ask_quorum(node(), [tuple()]) -> [{tuple(), term()}].
+ask_quorum(Broker, Queues) ->
     Rows = lists:zip(lists:map(fun amqqueue:get_pid/1, Queues),
                      lists:map(fun amqqueue:get_name/1, Queues)),
     ByServer =
@@ -151,14 +170,7 @@ quorum_counts(Broker, Queues) ->
                    lists:zip(Names, Each(Broker)),
                    Each(fun rabbit_fifo:overview/1),
                    Each(2000)]),
-
-    Overview = #{num_messages => '$2', num_checked_out => '$3', num_consumers => '$4'},
-    Counts = [{'-', '$2', '$3'}, '$4'],
-    Clause = fun(Pattern, Result) -> {{'$1', {ok, {'_', Pattern}, '_'}}, [], [{{'$1', Result}}]} end,
-    Clauses = [Clause(Overview#{num_discarded => '$5', num_discard_checked_out => '$6'},
-                      Counts ++ [{'+', '$5', '$6'}]),
-               Clause(Overview, Counts)],
-    ets:match_spec_run(lists:zip(Resources, Answers), ets:match_spec_compile(Clauses)).
+    lists:zip(Resources, Answers).
 
 
 %% For a stream, this is the number of messages ever written, which neither consumers nor retention

@@ -5,53 +5,9 @@
 %% and the message is lost.
 -module(mqctl_dead_letters).
 
--export([at_risk/1, describe/2, is_at_most_once/2, route/3, matches_topic/2]).
+-export([describe/2, is_at_most_once/2, route/3, matches_topic/2]).
 
 -type queue() :: tuple().
-
-
-%% Counts the queues at risk and lists the fullest ones. `messages` is `null` for a queue that isn't
-%% counted within two seconds.
--spec at_risk(map()) -> map().
-at_risk(#{<<"limit">> := Limit}) ->
-    %% One search covers the arguments and the policies, and is much faster than `settings`.
-    Word = binary:compile_pattern(<<"dead-letter-exchange">>),
-    Candidates = [ Queue
-                   || rabbit:is_running(),
-                      Queue <- mqctl_queues:shared(),
-                      binary:match(term_to_binary(Queue), Word) =/= nomatch ],
-    Unsafe = [ {Queue, Settings}
-               || Queue <- Candidates,
-                  Settings <- [mqctl_queues:settings(Queue)],
-                  is_at_most_once(Queue, Settings) ],
-
-    Deadline = erlang:monotonic_time(millisecond) + 2000,
-    Rows = [ {mqctl_queues:total(Counts), Queue}
-             || {Queue, Settings} <- Unsafe,
-                Counts <- [counts_before(Deadline, Queue)],
-                is_in_use(Counts, Settings) ],
-
-    {Counted, Uncounted} = lists:partition(fun({Messages, _}) -> Messages =/= null end, Rows),
-    Fullest = lists:sublist(lists:reverse(lists:keysort(1, Counted)) ++ Uncounted, Limit),
-    #{
-      total => length(Rows),
-      queues => [ #{vhost => Vhost, name => Name, messages => Messages}
-                  || {Messages, Queue} <- Fullest, [Vhost, Name] <- [mqctl_queues:names(Queue)] ]
-     }.
-
-
-counts_before(Deadline, Queue) ->
-    case erlang:monotonic_time(millisecond) < Deadline of
-        true -> mqctl_queues:counts(Queue);
-        false -> null
-    end.
-
-
-%% Any message may have its own TTL, and any consumer may reject one. A queue with a message TTL is
-%% a delay queue even while it's empty.
-is_in_use(#{ready := 0, unacked := 0, delayed := 0, consumers := 0}, Settings) ->
-    is_map_key(<<"message-ttl">>, Settings);
-is_in_use(_Counts, _Settings) -> true.
 
 
 %% What it takes to make this queue dead-letter at least once. `null` if it does already, or has no

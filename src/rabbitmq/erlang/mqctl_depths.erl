@@ -131,9 +131,7 @@ ask(Queues, Attempts) ->
 
 -spec are_empty(map()) -> boolean().
 are_empty(Depths) ->
-    [] =:= [ Counts
-             || {#{ready := Ready, unacked := Unacked, delayed := Delayed} = Counts, _} <- maps:values(Depths),
-                Ready + Unacked + Delayed > 0 ].
+    [] =:= [ Counts || {#{} = Counts, _} <- maps:values(Depths), mqctl_queues:total(Counts) > 0 ].
 
 
 %% The records of the queues that the selection covers, given the last reading.
@@ -219,8 +217,12 @@ rows(Queues, Before, After) ->
 %% Skips queues that have no statistics yet.
 recent_counts(Names) ->
     Columns = #{queue => '$1', ready => '$2', unacked => '$3', messages => '$4'},
-    Delayed = {'-', '$4', {'+', '$2', '$3'}},
-    Rows = mqctl_metrics:lookup(queue_coarse_metrics, Names, Columns, {{'$1', ['$2', '$3', Delayed]}}),
+
+    %% A match specification has no `max`, and the figures aren't read at the same moment.
+    Rest = {'-', '$4', {'+', '$2', '$3'}},
+    Delayed = {'div', {'+', Rest, {abs, Rest}}, 2},
+    Row = {{'$1', ['$2', '$3', Delayed]}},
+    Rows = mqctl_metrics:lookup(queue_coarse_metrics, Names, Columns, Row),
     {Measured, _} = lists:unzip(Rows),
     CountConsumers = fun(Facts) -> proplists:get_value(consumers, Facts, 0) end,
     Consumers = mqctl_metrics:map_facts(queue_metrics, Measured, CountConsumers),

@@ -60,7 +60,9 @@ from_queues() ->
     IsClassic = {'=:=', '$1', rabbit_classic_queue},
     IsQuorum = {'=:=', '$1', rabbit_quorum_queue},
     IsSet = {'=/=', '$3', false},
-    Limits = lists:zip(Argument(<<"x-delivery-limit">>), Policy(<<"delivery-limit">>)),
+    Setting = fun(Key) -> lists:zip(Argument(<<"x-", Key/binary>>), Policy(Key)) end,
+    Unset = {false, undefined},
+    Limits = lists:zip(Setting(<<"delivery-limit">>), Setting(<<"dead-letter-exchange">>)),
     Habits =
         [{transientQueue, Column(is_durable), [IsClassic, {'=:=', '$2', none}, {'not', '$3'}]},
          {masterLocator, Argument(<<"x-queue-master-locator">>), [IsClassic, IsSet]},
@@ -70,7 +72,7 @@ from_queues() ->
                             [{'=/=', '$1', rabbit_stream_queue}, IsSet]},
          {mirroring, Policy(<<"ha-mode">>),
                      [IsClassic, {'=:=', '$2', none}, {'=/=', '$3', undefined}]},
-         {unlimitedRedelivery, Limits, [IsQuorum, {'=:=', '$3', {const, {false, undefined}}}]}],
+         {unlimitedRedelivery, Limits, [IsQuorum, {'=:=', '$3', {const, {Unset, Unset}}}]}],
 
     Rows = lists:zip3(Column(get_type), Column(get_exclusive_owner), Column(get_name)),
     lists:append(

@@ -6,7 +6,7 @@
 %% Source: rabbitmq-server, `rabbit_ff_controller` and `rabbit_khepri`; seen with 4.2.5.
 -module(mqctl_khepri_migration).
 
--export([is_stuck/0, is_interrupted/0, settle/1, load_mnesia/1]).
+-export([is_stuck/0, is_interrupted/0, is_idle/0, settle/1, load_mnesia/1]).
 
 
 %% In this state, any RabbitMQ function that has to know the metadata store never returns.
@@ -47,7 +47,9 @@ finish_or_undo(Brokers) ->
     lists:member(undefined, Progress) andalso mqctl_errors:fail("Khepri is not responding"),
     case {lists:member(true, Progress), lists:any(fun(It) -> has_begun(It) end, Brokers)} of
         {true, _} ->
-            ok = rabbit_feature_flags:enable(khepri_db);
+            mqctl_retained:keep(#{}),
+            ok = rabbit_feature_flags:enable(khepri_db),
+            mqctl_retained:keep(#{});
         {false, true} ->
             %% The last phase of the copy makes the tables read-only.
             [ {atomic, ok} = mnesia:change_table_access_mode(Table, read_write)
@@ -89,6 +91,7 @@ is_on_mnesia() ->
     mqctl_mnesia:has_rabbit_tables().
 
 
+-spec is_idle() -> boolean().
 is_idle() ->
     global:whereis_name({rabbit_ff_controller, global}) =:= undefined.
 

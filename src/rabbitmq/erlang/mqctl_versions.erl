@@ -11,7 +11,7 @@
          running_members/0,
          uses_khepri/0,
          disabled_flags/0,
-         data_dir/0,
+         data_dir/0, data_dir/1,
          forget/2,
          join/1]).
 -export([queues/0,
@@ -104,11 +104,15 @@ disabled_flags() ->
 
 -spec data_dir() -> file:filename().
 data_dir() ->
-    try
-        rabbit:data_dir()
-    catch
-        error:undef -> rabbit_mnesia:dir()
-    end.
+    data_dir(node()).
+
+
+-spec data_dir(node()) -> file:filename().
+data_dir(Broker) ->
+    since({3, 12},
+          Broker,
+          fun() -> erpc:call(Broker, rabbit, data_dir, []) end,
+          fun() -> erpc:call(Broker, rabbit_mnesia, dir, []) end).
 
 
 -spec join(node()) -> term().

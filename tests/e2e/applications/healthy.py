@@ -171,6 +171,18 @@ def celery_client():
         time.sleep(3)
 
 
+def click_publisher():
+    """Uses pika's default, so the messages are transient."""
+    channel = connect("clicks")
+    while True:
+        channel.basic_publish("", "clicks", b"x")
+        channel.connection.sleep(0.05)
+
+
+def click_worker():
+    work("clicks", 0.01)
+
+
 def repeat(application):
     while True:
         try:

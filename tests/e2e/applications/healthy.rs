@@ -29,7 +29,38 @@ const OTHERS: [&str; 12] = [
 const TRANSIENT_QUEUES: &str = "deprecated_features.permit.transient_nonexcl_queues = true";
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![Setup::builtin(Helm::Four, KHEPRI, 3).test("ten good changes", ten_changes).long()]
+    let setup = Setup::builtin(Helm::Four, KHEPRI, 3);
+    vec![
+        setup.test("ten good changes", ten_changes).long(),
+        setup.test("ten restarts under transient traffic", ten_restarts).long(),
+    ]
+}
+
+/// Consumers keep up, so nothing is a backlog, although each restart interrupts them.
+fn ten_restarts(world: &mut World) {
+    world.set_field("/configuration", json!(TRANSIENT_QUEUES));
+    world.install();
+    let password = world.credentials().password().to_owned();
+
+    Broker::of(&world.namespace, "mq-0", &password).fill("dead", Kind::Classic, 5, None);
+    let policy = json!({"dead-letter-exchange": "", "dead-letter-routing-key": "dead"});
+    let set_policy =
+        format!("rabbitmqctl set_policy --apply-to queues dead-letters '.*' '{policy}'");
+    world.namespace.shell("mq-0", &set_policy);
+    for name in ["click-worker", "click-publisher", "celery-worker", "celery-client"] {
+        start(world, &password, name);
+    }
+    world.namespace.until("both workers consume", BOOT, |namespace| {
+        let consumers = namespace.shell("mq-0", "rabbitmqctl list_consumers");
+        consumers.contains("clicks") && consumers.contains("celery")
+    });
+
+    for _ in 0..10 {
+        let ran = world.mqctl(&["restart", NAME, "--yes"]).expect(0);
+        println!("{}", ran.stderr);
+        assert!(ran.stderr.contains("as can rejected ones"), "{}", ran.stderr);
+        assert!(!ran.stderr.contains("Lost as planned"), "{}", ran.stderr);
+    }
 }
 
 fn ten_changes(world: &mut World) {

@@ -9,6 +9,7 @@ import pika
 from pika.exceptions import AMQPError
 
 NAME = sys.argv[1]
+PERSISTENT = pika.BasicProperties(delivery_mode=2)
 
 
 def connect():
@@ -36,7 +37,7 @@ def publish(channel):
     """Returns when the connection is lost."""
     try:
         while True:
-            channel.basic_publish("", NAME, b"x")
+            channel.basic_publish("", NAME, b"x", PERSISTENT)
             channel.connection.sleep(1)
     except AMQPError:
         pass
@@ -81,7 +82,7 @@ def good_crasher():
 def good_idler():
     """Would reconnect for its next message, which isn't due yet."""
     channel = connect()
-    channel.basic_publish("", NAME, b"x")
+    channel.basic_publish("", NAME, b"x", PERSISTENT)
     try:
         channel.connection.sleep(3600)
     finally:

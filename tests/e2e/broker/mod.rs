@@ -281,8 +281,10 @@ fn queues(caller: &Caller<'_>) {
     client.fill("Grüße 中", Kind::Classic, 2, None);
     client.fill("quorum", Kind::Quorum, 5, None);
     client.fill_stream("stream", 3);
-    let at_risk = caller.call(Function::ListDeadLetterRisks, json!({"limit": 10}));
-    assert_eq!(at_risk, json!({"total": 0, "queues": []}));
+    let backlog = caller.call(Function::ReadBacklog, json!({"seconds": 0}));
+    assert_eq!([&backlog["transient"], &backlog["timed"]], [&json!([]); 2], "{backlog}");
+    assert!(backlog["unreplicated"]["names"].to_string().contains("Grüße 中"), "{backlog}");
+    caller.call_twice(Function::KeepRetainedMessages, json!({}));
 
     let clients = client.held_while(|| caller.call(Function::ListClients, json!({})));
     assert_eq!(clients, json!([{"user": "user", "vhost": "/"}]));

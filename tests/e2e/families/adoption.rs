@@ -89,7 +89,7 @@ fn rendered(world: &mut World, family: Family) {
 
     let ran =
         paste(world, &format!("{start}--chart {chart} {}", rest.replace("FILE", "values.json")));
-    ran.expect(0).assert_stderr(&["Roll out the change", "No unexpected loss"]);
+    ran.expect(0).assert_stderr(&["Roll out the change", "No loss: "]);
 
     assert_eq!(world.namespace.claim_ids(), claims);
     assert_eq!(ledger.audit(&Loss::default()), [""; 0]);

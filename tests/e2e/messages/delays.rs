@@ -14,7 +14,7 @@ use crate::harness::findings::DOCTOR;
 use crate::harness::running::becomes;
 use crate::harness::world::{NAME, World, merge};
 
-const MESSAGES: u32 = 600;
+pub(super) const MESSAGES: u32 = 600;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) fn survive_a_restart(world: &mut World) {
@@ -38,7 +38,7 @@ pub(super) fn survive_a_restart(world: &mut World) {
     client.declare(Kind::Classic, "idle", &dead_lettering_to(&due));
     publish(&client, &classic, |_| 3_600_000);
 
-    plans_warn(world);
+    only_a_shutdown_outlasts_the_delay(world);
 
     let report = world.mqctl(&[&DOCTOR[..], &["--only", "AT-MOST-ONCE"]].concat()).expect(0).json();
     let [of_classic, of_quorum] = &report["findings"].as_array().unwrap()[..] else {
@@ -70,29 +70,16 @@ pub(super) fn survive_a_restart(world: &mut World) {
     assert_eq!(arrived.len(), 2 * MESSAGES as usize);
 }
 
-fn plans_warn(world: &mut World) {
-    let expected = "at most once: `classic.delay` (600 messages), `quorum.delay` (0 messages). ";
-    let profile = world.profile["values"].clone();
+fn only_a_shutdown_outlasts_the_delay(world: &World) {
+    let loss = "Will lose up to 600 delayed messages in `classic.delay`";
+    let plan = |verb| world.mqctl(&[verb, NAME, "--dry-run"]).expect(0).stdout;
 
-    let commands: [&[&str]; 4] = [
-        &["restart", NAME],
-        &["stop", NAME],
-        &["backup", "create", NAME, "--repository", "backups"],
-        &["credentials", "rotate", NAME, "--cookie"],
-    ];
-    for command in commands {
-        let plan = world.mqctl(&[command, &["--dry-run", "-o", "json"]].concat()).expect(0).json();
-        assert!(plan["warnings"].to_string().contains(expected), "{plan:#}");
-    }
-
-    world.set_field("/values/podAnnotations", json!({"restart": "now"}));
-    let plan = world.mqctl(&["plan", NAME, "-o", "json"]).expect(0).json();
-    assert!(plan["warnings"].to_string().contains(expected), "{plan:#}");
-    world.set_field("/values", profile);
+    assert!(!plan("restart").contains("Will lose"), "{}", plan("restart"));
+    assert!(plan("stop").contains(loss), "{}", plan("stop"));
 }
 
 /// Gives each message its own TTL, in milliseconds.
-fn publish(client: &Client, queue: &str, delay: fn(u32) -> u32) {
+pub(super) fn publish(client: &Client, queue: &str, delay: fn(u32) -> u32) {
     client.0.session(async |channel| {
         channel.confirm_select(ConfirmSelectOptions::default()).await?;
 

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::harness::amqp::Kind;
 use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD, version};
+use crate::harness::family::Family;
 use crate::harness::outage::{BOOT, call_of_run, eval, halt, ready};
 use crate::harness::runner::Test;
 use crate::harness::running::{RunResult, becomes};
@@ -16,6 +17,7 @@ use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 use client::{BYSTANDER, Client, EXCHANGE, properties, routing_key};
 
+mod backlog;
 mod client;
 mod delays;
 mod fresh_publish;
@@ -34,6 +36,24 @@ pub(crate) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, KHEPRI, 1).test("large headers", limits::large_headers),
         Setup::builtin(Helm::Three, KHEPRI, 1).test("killed move", killed_move).long(),
         Setup::builtin(Helm::Four, MNESIA, 2).test("between brokers", between_brokers).long(),
+        Setup::builtin(Helm::Four, KHEPRI, 1)
+            .test("a backlog needs consent", backlog::needs_consent)
+            .long(),
+        Setup::family(Family::Bitnami, Helm::Four, 1)
+            .test("a backlog on bitnami", backlog::needs_consent)
+            .long(),
+        Setup::builtin(Helm::Four, KHEPRI, 3)
+            .test("a backlog pauses a rollout", backlog::pauses_a_rollout)
+            .long(),
+        Setup::builtin(Helm::Four, MNESIA, 2)
+            .test("lost delays are counted", backlog::counts_lost_delays)
+            .long(),
+        Setup::family(Family::Bitnami, Helm::Four, 2)
+            .test("lost delays on bitnami", backlog::counts_lost_delays)
+            .long(),
+        Setup::builtin(Helm::Four, OLD, 2)
+            .test("a backlog in mirrors", backlog::mirrors_and_non_durable_queues)
+            .long(),
         test("commands", OLD, commands),
         test("commands", KHEPRI, commands),
         test("no dead-letter cycle", OLD, fresh_publish::no_dead_letter_cycle),

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_lite::StreamExt as _;
-use lapin::options::BasicConsumeOptions;
+use lapin::options::{BasicConsumeOptions, BasicGetOptions, BasicRejectOptions};
 use lapin::types::FieldTable;
 use serde_json::{Value, json};
 
@@ -57,6 +57,7 @@ pub(super) fn tests() -> Vec<Test> {
     vec![
         Test::new("bitnami to the built-in chart", moved).long(),
         Setup::builtin(Helm::Four, MNESIA, 1).test("a stream stays behind", stream).long(),
+        Setup::builtin(Helm::Four, MNESIA, 1).test("requeues and links", requeues_and_links).long(),
         Test::new("mirrored queues of stable become quorum queues, killed after each step", killed)
             .long(),
     ]
@@ -79,6 +80,47 @@ fn stream(world: &mut World) {
         "{retired}"
     );
     assert_eq!(world.namespace.object("pvc", &world.claim(0))["status"]["phase"], "Bound");
+}
+
+/// One queue has a policy, and the other has none.
+fn requeues_and_links(world: &mut World) {
+    world.set_field("/plugins", json!(["rabbitmq_shovel"]));
+    world.install();
+    let password = world.credentials().password().to_owned();
+    let old = Broker::of(&world.namespace, "mq-0", &password);
+    for queue in ["jobs", "capped"] {
+        old.fill(queue, Kind::Classic, 1, None);
+    }
+    let shovel = json!({"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "out"});
+    let set_up = format!(
+        r#"rabbitmqctl set_policy cap ^capped '{{"max-length": 7}}' && rabbitmqctl set_parameter shovel relay '{shovel}'"#
+    );
+    world.namespace.shell("mq-0", &set_up);
+
+    world.mqctl(&[&MOVE[..], &["--queues", "quorum"]].concat()).expect(0);
+    let pod = "mq-next-0";
+    assert!(!world.namespace.shell(pod, "rabbitmqctl list_parameters").contains("relay"));
+
+    let new = Broker::of(&world.namespace, pod, &password);
+    for queue in ["jobs", "capped"] {
+        new.session(async |channel| {
+            for _ in 0..30 {
+                let message = channel.basic_get(queue.into(), BasicGetOptions::default()).await?;
+                let tag = message.expect("the requeued message").delivery.delivery_tag;
+                channel.basic_reject(tag, BasicRejectOptions { requeue: true }).await?;
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            Ok(())
+        });
+        assert_eq!(new.empty(queue).len(), 1);
+    }
+    let policies =
+        world.namespace.shell(pod, "rabbitmqctl list_queues name type effective_policy_definition");
+    let capped = policies.lines().find(|line| line.starts_with("capped\tquorum"));
+    assert!(capped.is_some_and(|line| line.contains("max-length")), "{policies}");
+
+    world.mqctl(&RETIRE).expect(0);
+    assert!(world.namespace.shell(pod, "rabbitmqctl list_parameters").contains("relay"));
 }
 
 /// Installs the release, publishes messages to both kinds of queues, and returns the password.

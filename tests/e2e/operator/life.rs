@@ -198,7 +198,7 @@ fn adopted(world: &mut World) {
     assert_in_charge(world);
     let upgrade = world.mqctl(&adopt).expect(0);
     println!("{}", upgrade.everything());
-    upgrade.assert_stderr(&["Roll out the change", "No unexpected loss"]);
+    upgrade.assert_stderr(&["Roll out the change", "No loss: "]);
     assert_settled(world);
     // Bypass mqctl to show that the volumes and credentials survive no matter who deletes the
     // release.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::harness::application::Application;
 use crate::harness::environment::Helm;
 use crate::harness::messages::with_messages;
 use crate::harness::outage::{assert_back, crash, cut, eval, hold, ready};
@@ -15,13 +16,52 @@ const PRINTED: &str = "mqctl upgrade mq --enable-feature-flags";
 const LIMIT: Duration = Duration::from_secs(300);
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![Test::new("an interrupted move to Khepri", interrupted).long().needs_version("4.2.5")]
+    vec![
+        Test::new("an interrupted move to Khepri", interrupted).long().needs_version("4.2.5"),
+        Test::new("retained messages move to Khepri", retained).long().needs_version("4.2.5"),
+    ]
+}
+
+fn on_mnesia(test: &str, brokers: u32) -> World {
+    let mut world = World::new(test, Helm::Four, "4.2.5-management", brokers);
+    let flags = json!([{"name": "RABBITMQ_FEATURE_FLAGS", "value": "-khepri_db"}]);
+    world.set_field("/values/extraEnv", flags);
+    world
+}
+
+/// Each broker has its own retained messages. They only go missing at the next restart.
+fn retained() {
+    let mut world = on_mnesia("upgrade: retained messages", 2);
+    world.set_field("/plugins", json!(["rabbitmq_mqtt"]));
+    world.install();
+    Application::new("sensor", "import signal; signal.pause()").start(&world.namespace);
+
+    let mqtt = |pod: &str, code: &str| {
+        let address = world.namespace.object("pod", pod)["status"]["podIP"].take();
+        let password = world.credentials().password().to_owned();
+        let script = format!(
+            "from paho.mqtt import publish, subscribe; import signal; signal.alarm(20)\n\
+             to = dict(hostname={address}, auth=dict(username='user', password='{password}'))\n{code}"
+        );
+        world.namespace.kubectl(&["exec", "deployment/sensor", "--", "python3", "-c", &script])
+    };
+    for pod in world.brokers() {
+        mqtt(pod, &format!("publish.single('door', '{pod}', qos=1, retain=True, **to)"));
+    }
+    world.mqctl(&["restart", NAME, "--yes"]).expect(0);
+
+    world.mqctl(&UPGRADE).expect(0);
+    assert_eq!(eval(&world, "mq-0", "rabbit_khepri:is_enabled().").trim(), "true");
+    world.mqctl(&["restart", NAME, "--yes"]).expect(0);
+
+    for pod in world.brokers() {
+        let payload = mqtt(pod, "print(subscribe.simple('door', **to).payload.decode())");
+        assert_eq!(payload.trim(), pod);
+    }
 }
 
 fn interrupted() {
-    let mut world = World::new("upgrade: Khepri migration", Helm::Four, "4.2.5-management", 3);
-    let on_mnesia = json!([{"name": "RABBITMQ_FEATURE_FLAGS", "value": "-khepri_db"}]);
-    world.set_field("/values/extraEnv", on_mnesia);
+    let world = on_mnesia("upgrade: Khepri migration", 3);
     let password = with_messages(&world);
 
     kill_during_copy(&world);

@@ -3,7 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{CREATE, RESTORE, assert_refused};
-use crate::fixtures::backups::{BACKUP_ID, BACKUP_SETTINGS, broker_data, with_sound_archives};
+use crate::fixtures::backlog::{READ_BACKLOG, backlog, timed_queue};
+use crate::fixtures::backups::{
+    BACKUP_ID, BACKUP_SETTINGS, broker_data, ready_for_backup, with_sound_archives,
+};
 use crate::harness::world::{PROFILE, World};
 
 const COUNTED_AT: u64 = 1_800_000_000_000;
@@ -71,10 +74,16 @@ fn other_dead_letter_routes_leave_it_rolling() {
 }
 
 #[test]
-fn a_backup_names_a_queue_that_may_expire_while_its_broker_is_copied() {
-    let short = plan(0, &json!({"expires": 60_000}));
-    assert!(short.contains("runs out during the backup: 600 messages in `delay`"), "{short}");
-    assert!(!plan(0, &json!({"expires": 86_400_000})).contains("`expires`"));
+fn a_backup_needs_the_name_if_a_queue_may_expire_while_its_broker_is_copied() {
+    let plan = |bytes| {
+        let world = ready_for_backup(bytes);
+        let timed = [timed_queue("session", "prodmq-0", &json!({"expires": 300_000}))];
+        world.answer(READ_BACKLOG, &backlog(&json!({"timed": timed})));
+        world.run(&["backup", "create", "prodmq", "--dry-run"]).assert_exit(0).stdout
+    };
+
+    assert!(plan(2 << 30).contains("runs out while it's down: 20 messages in `session`"));
+    assert!(!plan(1 << 20).contains("`expires`"));
 }
 
 fn backup_with_delays(vhost_dirs: &Value) -> World {

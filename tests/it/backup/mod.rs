@@ -5,6 +5,7 @@ mod delays;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::backlog::{READ_BACKLOG, backlog, transient_queue};
 use crate::fixtures::backups::{
     BACKUP_ID, BACKUP_SETTINGS, answer_with_data, backup_note, broker_data, ready_for_backup,
     restorable, restore_interrupted_at, with_backup_manifest,
@@ -71,6 +72,10 @@ fn assert_refused(world: &World, args: &[&str], words: &str) {
 #[test]
 fn the_plan_says_what_is_away_and_what_is_not_copied() {
     let world = ready_for_backup(100 << 20);
+    let transient = [transient_queue("thumbs", "prodmq-0")];
+    world.answer(READ_BACKLOG, &backlog(&json!({"transient": transient})));
+    world.run(&CREATE).assert_exit(64).assert_unchanged();
+
     let plans = [&["--dry-run"][..], &["--dry-run", "--cold"]]
         .map(|flags| world.run(&[&CREATE, flags].concat()).assert_exit(0).stdout);
     assert_snapshot!(plans.join("\n").replace("~/work", "."));
@@ -174,9 +179,9 @@ fn a_move_of_volumes_shows_the_change_of_the_profile() {
       ~  Start prodmq-0      on the new volume
 
       Clients    None are connected
-      Messages   Transient messages will be lost: 120 messages in `thumbs`
+      Messages   No queue holds transient messages right now
 
-    warning: as each broker moves, its classic queues will be unavailable for about 1m 0s, and transient messages will be lost
+    warning: as each broker moves, its classic queues will be unavailable for about 1m 0s
     warning: the old volumes are kept until you delete them:
              kubectl --context test --namespace rabbitmq delete pvc --selector=mqctl/old-volume-of=prodmq
     ");

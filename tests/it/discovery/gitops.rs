@@ -172,6 +172,7 @@ fn a_change_that_git_would_revert_needs_a_pause_that_outlasts_it() {
     let paused = with_flux(edited(), &json!({"suspend": true}), &json!({}));
     let run = paused.run(&UPGRADE).assert_exit(0);
     assert!(run.output().contains("Make the same change in Git"), "{run}");
+    assert!(run.output().contains("what Git must contain"), "{run}");
     assert_eq!(paused.count_calls("* patch kustomizations*"), 0);
 }
 

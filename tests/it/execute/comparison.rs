@@ -50,7 +50,7 @@ pub(super) fn error_of(run: &Transcript) -> &str {
 #[test]
 fn says_what_it_has_checked() {
     let run = World::installed().run(&RESTART[..3]).assert_exit(0);
-    let summary = "No unexpected loss: checked 3 volumes, 37 durable queues and 1,204 messages";
+    let summary = "No loss: checked 3 volumes, 37 durable queues and 1,204 messages";
     assert!(run.comparison.contains(summary), "{}", run.comparison);
 }
 
@@ -232,11 +232,18 @@ fn claims_success_only_for_the_queues_that_it_checked() {
                 .concat()
         };
         let world = changing(&idle_contents(&all(50)), &contents_after_boot(&all(0), &json!({})));
-        world.run(&RESTART[..5]).assert_exit(0).comparison
+        world.run(&RESTART[..5]).assert_exit(0)
     };
 
-    assert!(line(&[queue_contents("orders", 7)]).contains("1 of 2 durable queues and 7 messages"));
-    assert_eq!(line(&[]), "", "a warning names the only queue");
+    let run = line(&[queue_contents("orders", 7)]);
+    assert!(
+        run.stderr.contains("Checked 3 volumes, 1 of 2 durable queues and 7 messages"),
+        "{run}"
+    );
+    for run in [run, line(&[])] {
+        assert_eq!(run.comparison, "");
+        assert!(run.stderr.ends_with("\nNot accounted for: 1 durable queue (`ttl`).\n"), "{run}");
+    }
 }
 
 fn interrupted(before: &Value, after: &Value) -> World {

@@ -131,7 +131,7 @@ fn remembers_what_was_consumed_during_the_shutdown() {
 
     world.answer(READ_CONTENTS, &contents_after_boot(&[queue_contents("orders", 0)], &json!({})));
     let start = run(&world, "start").assert_exit(0);
-    assert!(start.comparison.contains("No unexpected loss"), "{start}");
+    assert!(start.comparison.contains("No loss"), "{start}");
 }
 
 #[test]

@@ -79,7 +79,7 @@ impl Transcript {
                 || (deploys && call.fits("helm version *"))
                 || call.is_pod_dry_run()
                 || (call.is_request && call.is_read());
-            if !is_routine && call.function() != Some("mqctl_dead_letters:at_risk") {
+            if !is_routine && call.function() != Some("mqctl_backlog:read") {
                 shown.push(call);
             }
         }

@@ -383,7 +383,8 @@ impl World {
         let stderr = self.normalize(&output.stderr);
         let (comparison, stderr): (Vec<&str>, Vec<&str>) =
             stderr.split_inclusive('\n').partition(|line| {
-                line.contains("s No unexpected loss: ")
+                line.contains("s No loss: ")
+                    || line.contains("s No unexpected loss: ")
                     || line.contains("s All persistent messages are back: ")
                     || line.contains("; will compare messages")
                     || line.contains("; didn't compare messages")

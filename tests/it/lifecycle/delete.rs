@@ -32,18 +32,16 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     stderr |    0.0s Uninstalled the Helm release
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads helm status prodmq --output json HELM_TARGET
-    3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_backup:count
-    4. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_backup:count
-    5. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_clients:list
-    6. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+    3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_clients:list
+    4. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
-    7. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
-    8. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
-    9. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
-    10. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
-    11. reads helm status prodmq --output json HELM_TARGET
-    12. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
-    13. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    5. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
+    6. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
+    7. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
+    8. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
+    9. reads helm status prodmq --output json HELM_TARGET
+    10. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
+    11. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     ");
     let left = world.files_below("cluster");
@@ -171,6 +169,7 @@ fn a_failed_step_stops_the_delete() {
       "command": "delete",
       "comparison": {
         "inconclusive": [],
+        "lostAsPlanned": [],
         "messages": 1204,
         "missing": [],
         "queues": 37,

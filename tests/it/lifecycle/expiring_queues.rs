@@ -2,23 +2,18 @@
 
 use serde_json::{Value, json};
 
+use crate::fixtures::backlog::{COUNTED_AT, READ_BACKLOG, backlog, timed_queue};
 use crate::fixtures::brokers::with_doctor_probes;
-use crate::harness::world::World;
-
-const COUNTED_AT: u64 = 1_800_000_000_000;
+use crate::fixtures::messages::with_fields;
+use crate::harness::world::{PROFILE, World};
 
 /// A classic queue with 20 messages that expires after an hour, apart from these changes.
 fn with_session(version: &str, changes: &Value) -> World {
-    let mut queue = json!({
-        "vhost": "/", "name": "session", "type": "classic", "members": ["rabbit@prodmq-0"],
-        "messages": 20, "transient": 0, "unacked": 0, "consumers": 1, "isTemporary": false,
-        "hasRetention": false, "countedAt": COUNTED_AT, "expires": 3_600_000,
-    });
-    queue.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+    let changes = with_fields(json!({"consumers": 1, "expires": 3_600_000}), changes);
+    let timed = [timed_queue("session", "prodmq-0", &changes)];
 
     let world = with_doctor_probes(World::installed());
-    let counts = json!({"version": version, "queues": [queue]});
-    world.answer("kubectl * exec *mqctl_backup:count*", &counts);
+    world.answer(READ_BACKLOG, &backlog(&json!({"version": version, "timed": timed})));
     world
 }
 
@@ -55,13 +50,21 @@ fn other_queues_need_no_confirmation() {
 }
 
 #[test]
-fn a_restart_names_a_queue_that_may_not_outlast_it() {
-    let plan = |expires: u64| {
-        let world = with_session("4.3.8", &json!({"expires": expires}));
-        world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0).to_string()
-    };
+fn so_does_a_restart_that_a_backlog_may_not_outlast() {
+    let restart = |changes| with_session("4.3.8", &changes).run(&["restart", "prodmq", "--yes"]);
 
-    let short = plan(10_000);
-    assert!(short.contains("runs out during the restart: 20 messages in `session`"), "{short}");
-    assert!(!plan(3_600_000).contains("`expires`"));
+    let refused = restart(json!({"expires": 10_000})).assert_exit(64);
+    assert!(
+        refused.stderr.contains("runs out while it's down: 20 messages in `session`"),
+        "{refused}"
+    );
+    restart(json!({"expires": 10_000, "isWaiting": false})).assert_exit(0);
+    restart(json!({})).assert_exit(0);
+}
+
+#[test]
+fn no_pattern_waives_the_deletion_of_a_queue() {
+    let world = with_session("4.3.8", &json!({}));
+    world.profile("prodmq", &format!("{PROFILE}expendableQueues: ['*']\n"));
+    world.run(&["stop", "prodmq", "--yes"]).assert_exit(64);
 }

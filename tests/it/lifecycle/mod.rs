@@ -1,6 +1,6 @@
 //! `mqctl stop`, `start`, `restart` and `delete`, and scaling.
 
-mod dead_letters;
+mod backlog;
 mod delete;
 mod expiring_queues;
 mod rebuild;

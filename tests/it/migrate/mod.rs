@@ -293,7 +293,7 @@ fn warns_about_streams_and_transient_messages() {
     assert_snapshot!(warnings(&run), @"
     warning: streams won't be moved: / audit. Let their consumers finish on prodmq, or republish the data to prodmq-next
     warning: 12 messages in transient or exclusive queues won't be moved
-    warning: the shovels and federation upstreams in prodmq (1) will be imported too, so they'll run in both clusters
+    warning: the shovels and federation upstreams in prodmq (1) only run there until --retire moves them
     ");
     assert!(run.stdout.contains("1 shovel "), "{run}");
 }

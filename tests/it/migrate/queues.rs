@@ -1,5 +1,7 @@
 //! Queue types in the new release.
 
+use std::fs;
+
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
@@ -63,7 +65,7 @@ fn converts_classic_queues_and_names_the_differences() {
     warning: these policies will lose `ha-mode` and apply to all matching quorum queues: / mirror, / cap
     warning: these policies will lose `queue-version` and apply to all matching quorum queues: / short
     warning: quorum queues reject consumers that use global prefetch
-    warning: quorum queues drop or dead-letter a message after 20 redeliveries; set `delivery-limit` in a policy to change that
+    warning: so that quorum queues keep requeued messages, `delivery-limit: 1000000000` goes into the new policy mqctl-delivery-limit
     ");
     assert_snapshot!(serde_yaml::to_string(&imported(&run)).unwrap(), @"
     parameters: []
@@ -77,6 +79,13 @@ fn converts_classic_queues_and_names_the_differences() {
       definition:
         max-length: 9
       name: short
+      vhost: /
+    - apply-to: quorum_queues
+      definition:
+        delivery-limit: 1000000000
+      name: mqctl-delivery-limit
+      pattern: .*
+      priority: -1000000
       vhost: /
     queues:
     - arguments:
@@ -109,6 +118,67 @@ fn converts_classic_queues_and_names_the_differences() {
         run.calls.iter().any(|call| call.stdin.contains("relaxed_checks_on_redeclaration = true")),
         "{run}"
     );
+}
+
+/// The classic queue `jobs` has a policy with these keys, which also matches a stream.
+fn with_policy(keys: &Value) -> World {
+    let world = ready_to_migrate();
+    let definitions = json!({
+        "vhosts": [{"name": "/"}],
+        "queues": [
+            {"name": "jobs", "vhost": "/", "type": "classic"},
+            {"name": "journal", "vhost": "/", "type": "stream"},
+        ],
+        "policies": [{"name": "cap", "vhost": "/", "pattern": "^jo", "apply-to": "all", "definition": keys}],
+    });
+    world.object("definitions.json", &definitions);
+    world
+}
+
+#[test]
+fn the_large_limit_joins_the_policy_that_applies_and_others_keep_theirs() {
+    let keys = json!({"max-length-bytes": 9});
+    let run = migrate(&with_policy(&keys), &["--queues", "quorum"]).assert_exit(0);
+
+    let policies = imported(&run)["policies"].take();
+    let lifted = json!({"max-length-bytes": 9, "delivery-limit": 1_000_000_000});
+    let found = [0, 1, 2].map(|it| (&policies[it]["apply-to"], &policies[it]["definition"]));
+    assert_eq!(json!(found), json!([["all", lifted], ["classic_queues", keys], ["streams", keys]]));
+}
+
+#[test]
+fn sets_no_limit_before_rabbitmq_4() {
+    let world = with_policy(&json!({"max-length": 9}));
+    let mut inventory = inventory(&MIGRATED_QUEUES, &[1, 1]);
+    inventory["version"] = "3.13.7".into();
+    world.object("inventory.prodmq", &inventory);
+
+    let run = migrate(&world, &["--queues", "quorum", "--image-tag", "3.13.7-management"]);
+    assert!(!imported(&run).to_string().contains("delivery-limit"), "{run}");
+}
+
+#[test]
+fn a_limit_that_classic_queues_ignored_needs_the_release_name() {
+    let run = migrate(&with_policy(&json!({"delivery-limit": 5})), &["--queues", "quorum"]);
+    assert!(run.assert_exit(64).stderr.contains("larger `delivery-limit`: / jobs"));
+}
+
+#[test]
+fn a_file_that_owns_the_policy_needs_the_edit_or_the_release_name() {
+    let world = with_policy(&json!({"max-length": 9}));
+    let profile = fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
+    world.profile("prodmq", &format!("{profile}definitions: shop.json\n"));
+    let write_file = |keys| {
+        let policy = json!({"name": "cap", "vhost": "/", "pattern": "^jo", "definition": keys});
+        world.write("work/profiles/shop.json", &json!({"policies": [policy]}).to_string());
+    };
+
+    write_file(json!({"max-length": 9}));
+    let refused = migrate(&world, &["--queues", "quorum"]).assert_exit(64);
+    assert!(refused.stderr.contains(r#"add `"delivery-limit": 1000000000`"#), "{refused}");
+
+    write_file(json!({"max-length": 9, "delivery-limit": 1_000_000_000}));
+    migrate(&world, &["--queues", "quorum"]).assert_exit(0);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
+use crate::fixtures::backlog::{READ_BACKLOG, backlog, transient_queue};
 use crate::fixtures::queues::with_messages;
 use crate::fixtures::releases::wanting_brokers;
 use crate::fixtures::releases::{
@@ -48,9 +49,8 @@ fn json_includes_the_effect_on_clients() {
         run.assert_exit(0).json()["explanations"],
         json!([
             {"about": "Restarts", "text": "3 brokers, one at a time"},
-            {"about": "Queues", "text": "Classic queues are unavailable while their broker restarts"},
             {"about": "Clients", "text": "Connections are closed when their broker stops"},
-            {"about": "Messages", "text": "Transient messages are lost when their broker stops"},
+            {"about": "Messages", "text": "Transient ones in flight or in temporary queues can be lost"},
             {"about": "Rollback", "text": "Automatic if a broker fails, or serves worse than before"},
         ])
     );
@@ -185,19 +185,20 @@ fn an_upgrade_does_not_repeat_how_to_connect() {
 fn a_restart_counts_connections_and_transient_messages() {
     let world = with_messages(World::installed());
     let client = json!({"user": "shop", "vhost": "/"});
-    let queue = json!({
-        "vhost": "/", "name": "thumbs", "type": "classic", "messages": 500, "transient": 120,
-        "unacked": 0, "consumers": 0, "isTemporary": false, "hasRetention": false, "countedAt": 0,
-    });
+    let unreplicated = json!({"count": 1, "names": [["/", "thumbs"]]});
+    let transient = [transient_queue("thumbs", "prodmq-0")];
+    world.answer(
+        READ_BACKLOG,
+        &backlog(&json!({"transient": transient, "unreplicated": unreplicated})),
+    );
     world.answer("*mqctl_clients:list*", &json!([client, client]));
-    world.answer("*mqctl_backup:count*", &json!({"queues": [queue]}));
 
     let page = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0).stdout;
     for row in [
         "Restarts   3 brokers, one at a time",
         "Queues     1 queue will be unavailable for part of the restart: `thumbs`",
         "Clients    2 connections will be closed",
-        "Messages   Transient messages will be lost: 120 messages in `thumbs`",
+        "Will lose 100 transient messages in `thumbs`",
     ] {
         assert!(page.contains(row), "{row}: {page}");
     }

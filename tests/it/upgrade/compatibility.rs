@@ -44,6 +44,14 @@ fn breaking_an_application_needs_the_release_name() {
 }
 
 #[test]
+fn a_new_delivery_limit_needs_the_release_name() {
+    let uses = json!([{"habit": "unlimitedRedelivery", "queue": ["/", "tasks"]}]);
+    let status = json!({"version": "3.13.7", "khepri": false, "flagsOff": [], "uses": uses});
+    let text = refused(&from_to("3.13.7", "4.0.9", &status).run(&UPGRADE), 64);
+    assert!(text.contains("dropping messages after 20 redeliveries in `tasks`"), "{text}");
+}
+
+#[test]
 fn a_patch_release_can_end_a_habit() {
     refused(&with_use("4.3.1", "4.3.8", "consumerTimeout").run(&UPGRADE), 64);
     with_use("4.2.9", "4.3.1", "consumerTimeout").run(&UPGRADE).assert_exit(0);

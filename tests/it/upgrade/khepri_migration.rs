@@ -43,7 +43,7 @@ fn repairs_the_migration_before_it_tries_again() {
     let run = interrupted().run(&UPGRADE).assert_exit(0);
 
     assert!(run.stderr.contains("Repaired the move to Khepri"), "{run}");
-    assert_eq!(flags_and_tags(&run), "settle settle settle all khepri_db 4.3.8 all");
+    assert_eq!(flags_and_tags(&run), "settle settle settle keep all khepri_db keep 4.3.8 all");
 }
 
 /// RabbitMQ would skip the copy, and delete the metadata.

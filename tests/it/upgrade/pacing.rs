@@ -3,6 +3,7 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::backlog::{READ_BACKLOG, backlog, transient_queue};
 use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects::{self, PODS};
@@ -450,4 +451,44 @@ fn warns_if_there_is_no_baseline_to_judge_by() {
 
     let run = world.run(&UPGRADE).assert_exit(0);
     assert!(run.stderr.contains("warning: can't judge prodmq-2"), "{run}");
+}
+
+fn backlog_on_last_to_restart() -> Value {
+    backlog(&json!({"transient": [transient_queue("orders", "prodmq-0")]}))
+}
+
+#[test]
+fn a_new_backlog_pauses_the_rollout_unless_it_has_the_name() {
+    let upgrade = |consent: &[&str]| {
+        let world = good_change();
+        world.answer_once(READ_BACKLOG, &backlog(&json!({})));
+        world.answer(READ_BACKLOG, &backlog_on_last_to_restart());
+        let run = world.run(&[&["upgrade", "prodmq", "--timeout", "1s"], consent].concat());
+        (world, run)
+    };
+    upgrade(&["--confirm", "prodmq"]).1.assert_exit(0);
+
+    let (world, paused) = upgrade(&["--yes"]);
+    let paused = paused.assert_exit(75);
+    for words in ["Restarted prodmq-1", "it isn't safe to stop `prodmq-0`", "The rollout is paused"]
+    {
+        assert!(paused.stderr.contains(words), "{paused}");
+    }
+    world.copy().run(&ABANDON).assert_exit(0);
+
+    world.forget_responses(READ_BACKLOG);
+    let resumed = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    assert!(resumed.stderr.contains("Restarted prodmq-0"), "{resumed}");
+}
+
+#[test]
+fn a_broken_broker_is_repaired_before_the_rollout_pauses() {
+    let world = good_change();
+    set_old_pod(&world, "prodmq-2", &objects::without_image());
+    world.answer(READ_BACKLOG, &backlog_on_last_to_restart());
+
+    let run = world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
+    for words in ["Recreated 1 stuck pod", "it isn't safe to stop `prodmq-0`"] {
+        assert!(run.stderr.contains(words), "{run}");
+    }
 }

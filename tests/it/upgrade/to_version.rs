@@ -127,7 +127,7 @@ fn takes_all_steps_and_writes_the_profile() {
         (
             "3.10.8",
             "4.3",
-            "all 3.11.28 all 3.12.14 all 3.13.7 all 4.2.9 settle all khepri_db 4.3.8",
+            "all 3.11.28 all 3.12.14 all 3.13.7 all 4.2.9 settle keep all khepri_db keep 4.3.8",
             "4.3.8",
         ),
         ("3.8.19", "3.9", "all 3.9.29", "3.9.29"),
@@ -153,7 +153,7 @@ fn stops_at_the_first_failed_step_and_resumes_there() {
     refused(&world.run(&["install", "prodmq", "--yes"]), 78);
     assert_eq!(
         steps(&upgrade(&world, "4.3", &[]).assert_exit(0)),
-        "3.12.14 all 3.13.7 all 4.2.9 settle all khepri_db 4.3.1"
+        "3.12.14 all 3.13.7 all 4.2.9 settle keep all khepri_db keep 4.3.1"
     );
 }
 
@@ -218,7 +218,7 @@ fn needs_whole_tags_for_other_images() {
         assert!(refused(&upgrade(&world, to, &[]), 78).contains("--to TAG"));
     }
     let run = upgrade(&world, "4.3.8-ours", &["--via", "4.2.1-ours"]).assert_exit(0);
-    assert_eq!(steps(&run), "4.2.1-ours settle all khepri_db 4.3.8-ours");
+    assert_eq!(steps(&run), "4.2.1-ours settle keep all khepri_db keep 4.3.8-ours");
     assert_eq!(version_line(&world), "image: {tag: 4.3.8-ours}\n");
 }
 

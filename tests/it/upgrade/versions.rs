@@ -202,12 +202,16 @@ pub(super) fn flags_and_tags(run: &Transcript) -> String {
 #[test]
 fn enables_flags_before_each_version() {
     for (from, to, expected) in [
-        ("4.2.1", "4.3.8", "settle all khepri_db 4.3.8 all"),
-        ("4.0.5", "4.3.8-alpine", "all 4.2.9-alpine settle all khepri_db 4.3.8-alpine all"),
+        ("4.2.1", "4.3.8", "settle keep all khepri_db keep 4.3.8 all"),
+        (
+            "4.0.5",
+            "4.3.8-alpine",
+            "all 4.2.9-alpine settle keep all khepri_db keep 4.3.8-alpine all",
+        ),
         (
             "3.10.8",
             "4.3.8",
-            "all 3.11.28 all 3.12.14 all 3.13.7 all 4.2.9 settle all khepri_db 4.3.8 all",
+            "all 3.11.28 all 3.12.14 all 3.13.7 all 4.2.9 settle keep all khepri_db keep 4.3.8 all",
         ),
     ] {
         assert_eq!(flags_and_tags(&on_mnesia(from, to).run(&WITH_FLAGS).assert_exit(0)), expected);
@@ -220,7 +224,7 @@ fn stays_on_4_2_if_khepri_cannot_be_enabled() {
     world.respond("kubectl * enable_feature_flag khepri_db*", 70, "", "Error: migration failed");
     assert_eq!(
         flags_and_tags(&world.run(&WITH_FLAGS).assert_exit(1)),
-        "all 4.2.9 settle all khepri_db"
+        "all 4.2.9 settle keep all khepri_db"
     );
 }
 
@@ -236,7 +240,7 @@ fn needs_intermediate_tags_for_other_images() {
     }
     assert_eq!(
         flags_and_tags(&via("4.2.1-ours").assert_exit(0)),
-        "all 4.2.1-ours settle all khepri_db 4.3.8-ours all"
+        "all 4.2.1-ours settle keep all khepri_db keep 4.3.8-ours all"
     );
 }
 

@@ -109,6 +109,9 @@ impl<'a> Translator<'a> {
         if self.old.protected {
             fields.push_str("protected: true\n");
         }
+        if !self.old.expendable_queues.0.is_empty() {
+            fields += &format!("expendableQueues: {}\n", json!(self.old.expendable_queues.0));
+        }
         if self.generates_certificate {
             fields.push_str("tls: {generate: true}\n");
         }

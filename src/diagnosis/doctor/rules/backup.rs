@@ -4,36 +4,23 @@ use crate::context::operation::OperationKind;
 use crate::diagnosis::doctor::layer::Layer;
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix, duration};
+use crate::diagnosis::health::overdue_backup;
 use crate::error::code::ErrorCode;
-use crate::live::state::backup::{BackupJob, BackupRecord, create_command};
+use crate::live::state::backup::{BackupRecord, create_command};
 use crate::live::state::lineage::{CurrentData, DataLoss, LossCause};
 use crate::text::Subcommand;
 use crate::text::plurals::count;
 
-/// How many seconds two machines' clocks may differ by.
-const CLOCK_SKEW: i64 = 30;
-
 /// Symptom: none, until a backup is needed.
-/// Cause: the job can't start or can't reach its repository, or nobody is taking backups.
-/// Source: Kubernetes documentation, `CronJob`.
+/// Cause: backups fail, or nobody is taking them.
+/// Source: the journal.
 pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
     let Snapshot { cluster, profile, now, .. } = snapshot;
     let set = cluster.stateful_set.as_ref()?;
     let last = cluster.journal.last_backup.as_ref();
     let age = last.map(|last| now.0 - last.time.0);
-    let evidence = match age {
-        Some(age) => format!("the last complete backup started {} ago", duration(age)),
-        None => "the release has no complete backup".to_owned(),
-    };
-
-    // A restore replaces the record of the last backup with an older one.
-    let last_run = cluster.backup_job.as_ref().and_then(BackupJob::last_ended_run);
-    let last_run = last_run.filter(|time| !cluster.journal.was_restored_since(*time));
-    if last_run > last.map(|last| last.time.plus(CLOCK_SKEW)) {
-        let pods = format!("--selector=mqctl/backup={}", snapshot.target.release);
-        let finding = Finding::warning(ErrorCode::Backup, "the last scheduled backup failed");
-        let logs = snapshot.kubectl(&["logs", &pods, "--container", "backup"]);
-        return Some(finding.evidence(evidence).fix(Fix::inspect(logs).note("shows why")));
+    if let Some(overdue) = overdue_backup::find(profile, &snapshot.target, cluster, *now) {
+        return Some(overdue);
     }
 
     if profile.backup.repository.is_none() && last.is_none() {
@@ -52,7 +39,7 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
         return None;
     };
     let finding = Finding::warning(ErrorCode::Backup, title)
-        .evidence(evidence)
+        .evidence(overdue_backup::age_of_last(cluster, *now))
         .fix(Fix::operation(create_command(profile)));
     Some(finding.risk("each broker stops while its volume is copied"))
 }

@@ -164,6 +164,16 @@ impl Compatibility {
         };
         Some(line.into())
     }
+
+    /// The queues that start to drop messages because of the upgrade, if any.
+    pub(crate) fn message_loss(&self) -> Option<Text> {
+        let queues = &self.change(Habit::UnlimitedRedelivery)?.queues;
+        let names: Vec<String> = queues.iter().map(ToString::to_string).collect();
+        Some(
+            format!("Will start dropping messages after 20 redeliveries in {}", named(&names))
+                .into(),
+        )
+    }
 }
 
 impl Change {

@@ -2,6 +2,7 @@
 
 use std::slice;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::health;
 use super::tasks::{self, CopyVolume};
@@ -15,7 +16,7 @@ use crate::live::Live;
 use crate::live::refusals::refusal;
 use crate::operations::backup::archive::{ASSUMED_RATE, Mount};
 use crate::operations::backup::attachments::collect::Collected;
-use crate::operations::backup::delays::{self, DelayFlow, Holds};
+use crate::operations::backup::delays::{self, Holds};
 use crate::operations::backup::expiring;
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::{Backup, origin_file};
@@ -23,7 +24,7 @@ use crate::operations::backup::retention::Retention;
 use crate::operations::backup::volumes::{self, POD_RESTART_SECONDS, Volumes};
 use crate::operations::brokers::offline::{self, Offline};
 use crate::rabbitmq::backup::{BrokerCopy, write_data_id};
-use crate::rabbitmq::message_counts::MessageCounts;
+use crate::rabbitmq::delays::DelayFlow;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::text::plurals::{count, named};
 use crate::text::{Text, mqctl};
@@ -116,14 +117,20 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     }
     warnings.extend(delays::warning(manifest).map(Text::from));
     warnings.extend(expiring::until_restore(manifest).map(Text::from));
-    warnings.extend(expiring::during_backup(manifest).map(Text::from));
 
     let order = if manifest.is_cold { "stopping all brokers" } else { "one broker at a time" };
-    Ok(Plan {
+    let mut plan = Plan {
         summary: format!("Back up {}, {order}", manifest.summary()),
         warnings,
         ..Plan::new("backup create", release, state, steps)
-    })
+    };
+
+    let largest = manifest.copies.iter().map(|copy| copy.bytes).max().unwrap_or_default();
+    plan.stop_terms.copy_time = Duration::from_secs(largest / ASSUMED_RATE);
+    if manifest.is_cold {
+        plan.stop_terms.held_vhosts = Holds::new(manifest).vhosts();
+    }
+    Ok(plan)
 }
 
 fn require_restartable(volumes: &Volumes<'_>, manifest: &Manifest) -> Result<(), Failure> {
@@ -219,7 +226,7 @@ impl Copier<'_> {
     }
 }
 
-/// What will be unavailable and for how long, and what the backup can't include.
+/// What will be unavailable, and for how long.
 fn effects(volumes: &Volumes<'_>, manifest: &Manifest, cluster: &ClusterQueues) -> Vec<String> {
     let restart = if volumes.needs_helper_pods() { POD_RESTART_SECONDS } else { RESTART };
     let mut effects = Vec::new();
@@ -249,13 +256,6 @@ fn effects(volumes: &Volumes<'_>, manifest: &Manifest, cluster: &ClusterQueues) 
         }
         effects.push("Messages published during the backup may not be included".to_owned());
     }
-
-    let mut loss =
-        "Transient messages and temporary queues aren't copied and will be lost".to_owned();
-    if let Some(transient) = MessageCounts::transient(&manifest.queues) {
-        loss += &format!(": currently {transient}");
-    }
-    effects.push(loss);
 
     if volumes.needs_helper_pods() {
         let why = "the liveness probe would restart a stopped broker";

@@ -96,22 +96,19 @@ pub(crate) fn plan(
     let largest = copies.iter().map(|copy| copy.bytes).max().unwrap_or_default();
     let time = format_age(POD_RESTART_SECONDS + largest / ASSUMED_RATE);
     let warnings = vec![
-        format!(
-            "as each broker moves, {away} will be unavailable for about {time}, and \
-             transient messages will be lost"
-        )
-        .into(),
+        format!("as each broker moves, {away} will be unavailable for about {time}").into(),
         text!["the old volumes are kept until you delete them: ", delete_old],
     ];
 
     let class = storage.class.as_deref().unwrap_or("the same class");
     let volumes = count(claims.len(), "volume");
-    let plan = Plan {
+    let mut plan = Plan {
         summary: format!("Move {volumes} to {} on {class}", storage.size),
         warnings,
         operation: Some(OperationKind::MoveVolumes),
         ..Plan::new("upgrade", release, state, steps)
     };
+    plan.stop_terms.copy_time = Duration::from_secs(largest / ASSUMED_RATE);
     Ok(Some(plan))
 }
 

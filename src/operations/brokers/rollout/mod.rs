@@ -74,6 +74,7 @@ impl Rollout {
             step = guards::announce_lost_data(live, step);
         }
 
+        step.is_paced = self.is_paced;
         step = step.action(old_mounts::restore_keys(live));
         step = step.action(self.clone()).action(old_mounts::release(live));
         forget(live.target(), self.set_pace(step, Pace::Unpaused))
@@ -97,6 +98,7 @@ pub(crate) fn restart(
 ) -> Result<Step, Failure> {
     guards::require_persistent_data(live, "a restart")?;
     step.guards.push(ReferenceGuard::new(live));
+    step.is_paced = true;
 
     // A broker that the last run harmed may not rejoin until it has restarted again.
     let is_repair = is_resumed && !drift::awaiting_restart(live).is_empty();

@@ -11,7 +11,7 @@ use super::{Direction, Rollout};
 use crate::engine::execution::Execution;
 use crate::engine::regression::{Intended, Judge, Regression, Verdict};
 use crate::engine::roll_call::{self, check_applications};
-use crate::engine::{Condition, Task as _, wait};
+use crate::engine::{Condition, Task as _, backlog, wait};
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::live::journal::{Operation, RolloutInProgress};
 use crate::live::state::{BrokerPod, BrokerSet, PodState};
@@ -202,6 +202,7 @@ impl Pacer<'_> {
         }
         self.replaced.push(name.clone());
         roll_call::note_restart(run);
+        backlog::note_stop(run, name);
 
         self.check(run, name)?;
         if self.pods.len() > 1 {
@@ -239,7 +240,19 @@ impl Pacer<'_> {
             || pod.state != PodState::Ready
             || (has_failed_change && self.replaced.is_empty());
         let patience = if is_impaired { Patience::Brief } else { Patience::Full };
-        majorities::wait(run, &pod.name, self.rollout.release.profile.replicas, patience)
+        let size = self.rollout.release.profile.replicas;
+        majorities::wait(run, &pod.name, size, patience)?;
+
+        if pod.state != PodState::Ready {
+            return Ok(());
+        }
+        if self.rollout.direction == Direction::Back {
+            return backlog::count_before_stop(run, &pod.name);
+        }
+        if backlog::wait_until_drained(run, &pod.name)? {
+            majorities::wait(run, &pod.name, size, patience)?;
+        }
+        Ok(())
     }
 
     /// Lets these pods come back from the newest template, and returns how.

@@ -3,7 +3,7 @@
 %% Source: RabbitMQ, `rabbit_vhost` and `rabbit_queue_index`, from 3.8 to 4.4.
 -module(mqctl_data_dir).
 
--export([stores/1, vhost_marker/1, vhost_name/1, classic_dir/1]).
+-export([stores/1, vhost_marker/1, vhost_name/1, classic_dir/1, retained_files/2]).
 
 
 %% Every database has this directory.
@@ -40,3 +40,9 @@ classic_dir(Queue) ->
              end,
     Ask = fun() -> rabbit_classic_queue_index_v2:queue_dir(VhostDir, Resource) end,
     unicode:characters_to_list(mqctl_versions:since({3, 10}, node(), Ask, ByHash)).
+
+
+%% The MQTT plugin keeps each virtual host's retained messages in a file in the data directory.
+-spec retained_files(node(), file:filename()) -> [file:filename()].
+retained_files(Broker, Dir) ->
+    erpc:call(Broker, filelib, wildcard, ["mqtt_retained_*", Dir], 5000).

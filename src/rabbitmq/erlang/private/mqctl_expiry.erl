@@ -2,7 +2,7 @@
 %% queue's state. Times are Unix milliseconds, and `null` means never.
 -module(mqctl_expiry).
 
--export([first_message/1, last_use/1]).
+-export([first_message/1, without_timer/1, last_use/1]).
 
 -type queue() :: tuple().
 
@@ -28,6 +28,29 @@ first_expiry(quorum, Server) ->
     end;
 first_expiry(stream, _Writer) ->
     null.
+
+
+%% The classic queues whose first message is known not to expire. For many queues, this is much
+%% faster than `first_message`.
+-spec without_timer([queue()]) -> [pid()].
+without_timer(Queues) ->
+    Rows = lists:zip(lists:map(fun amqqueue:get_type/1, Queues),
+                     lists:map(fun amqqueue:get_pid/1, Queues)),
+    Pids = mqctl_columns:match(Rows, {{rabbit_classic_queue, '$1'}, [{is_pid, '$1'}], ['$1']}),
+    Hosts = lists:map(fun erlang:node/1, Pids),
+    lists:append([ without_timer(Broker, mqctl_columns:filter(Pids, Hosts, Broker, []))
+                   || Broker <- lists:usort(Hosts) ]).
+
+
+without_timer(Broker, Pids) ->
+    Read = {gen_server2, with_state, [scalar_reader(Broker)]},
+    {[{_, First} | _] = States, _Failures} =
+        erpc:call(Broker, delegate, invoke, [Pids, Read], 20000),
+    is_tuple(First) andalso element(1, First) =:= q orelse unknown(),
+
+    [Timer] = mqctl_records:declared_positions(Broker, q, tuple_size(First), [ttl_timer_ref]),
+    HasNone = {'=:=', {element, Timer, '$2'}, undefined},
+    mqctl_columns:match(States, {{'$1', '$2'}, [HasNone], ['$1']}).
 
 
 %% When a queue's `expires` countdown started. Before RabbitMQ 4.3.7, a classic queue doesn't record

@@ -51,6 +51,8 @@ pub(super) fn across_brokers(release: &mut Release) {
 /// The first broker has the newest copy of every queue. Nothing expires during the backup, whose
 /// restarts would drop such messages from the live cluster.
 pub(super) fn rolling(release: &mut Release) {
+    // The plan's estimate of the downtime is more cautious than that.
+    release.world.set_field("/expendableQueues", json!(["late.*"]));
     let due = [Duration::from_secs(120) + 16 * pace(&release.world); 2];
     let layout = Layout { delay: Some(0), retry: None, chain: [Some(0), None, None], due };
     round_trip(release, &layout, "one broker at a time");

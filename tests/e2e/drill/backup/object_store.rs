@@ -5,6 +5,8 @@ use std::fs;
 use std::net::UdpSocket;
 use std::time::Duration;
 
+use lapin::BasicProperties;
+use lapin::options::{BasicPublishOptions, ConfirmSelectOptions};
 use serde_json::{Map, Value, json};
 
 use super::{RESTORE, mqctl};
@@ -18,7 +20,7 @@ use crate::harness::kills::STEP;
 use crate::harness::messages::{MESSAGES, with_messages};
 use crate::harness::namespace::Namespace;
 use crate::harness::running::{Running, becomes};
-use crate::harness::world::{NAME, World};
+use crate::harness::world::{NAME, World, merge};
 use crate::program;
 
 const SECOND: &str = "restore";
@@ -36,6 +38,7 @@ pub(super) fn schedule_and_second_cluster(release: &mut Release) {
     world.set_field("/backup", settings);
     let shop = add_references(world);
     run_schedule(world, &repository);
+    run_with_backlog(world);
     let binding = shop.object("secret", "orders-mq")["data"].take();
     world.purge();
     assert_eq!(world.namespace.names("cronjobs,roles"), [""; 0]);
@@ -121,6 +124,54 @@ fn run_schedule(world: &World, repository: &str) {
     assert!(becomes(STEP, || world.namespace.object("cronjob", "mq-backup")["status"]["active"]
         .is_null()));
     assert_eq!(world.assert_healthy()["lastBackup"]["messages"], 2 * MESSAGES);
+}
+
+/// Runs the suspended job by hand: as it is, with patterns, and as an earlier mqctl wrote it.
+fn run_with_backlog(world: &mut World) {
+    let fill = |world: &World| {
+        let client = Broker::of(&world.namespace, "mq-0", world.credentials().password());
+        client.fill("thumbs", Kind::Classic, 0, None);
+        client.session(async |channel| {
+            channel.confirm_select(ConfirmSelectOptions::default()).await?;
+            let (options, transient) = (BasicPublishOptions::default(), BasicProperties::default());
+            channel.basic_publish("".into(), "thumbs".into(), options, b"x", transient).await?.await
+        });
+    };
+    let run = |world: &World, name: &str, edit: fn(&mut Value), words: &str| {
+        let mut job = world.namespace.object("cronjob", "mq-backup")["spec"]["jobTemplate"].take();
+        edit(&mut job["spec"]["template"]["spec"]["containers"][0]["env"]);
+        merge(
+            &mut job,
+            json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}}),
+        );
+        world.namespace.apply(&[job]);
+
+        let log = || {
+            World::run(&mut world.namespace.command(&["logs", &format!("job/{name}")])).everything()
+        };
+        assert!(becomes(STEP, || log().contains(words)), "{}", log());
+    };
+    let until_complete = |world: &World, job| {
+        world.namespace.kubectl(&["wait", "--for=condition=complete", "--timeout=120s", job]);
+    };
+    let lost = "Lost as planned: 1 transient message in `thumbs`";
+
+    fill(world);
+    run(world, "refused", |_| {}, "not backing up yet");
+    world.namespace.kubectl(&["delete", "job", "refused", "--cascade=foreground"]);
+    run(world, "earlier", |env| env.as_array_mut().unwrap().truncate(1), lost);
+    until_complete(world, "job/earlier");
+
+    fill(world);
+    world.set_field("/backup/schedule", json!("0 2 1 1 *"));
+    world
+        .mqctl(&["upgrade", NAME, "--confirm", NAME])
+        .expect(78)
+        .assert_stderr(&["expendableQueues"]);
+    world.set_field("/expendableQueues", json!(["thumb*"]));
+    world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
+    run(world, "waived", |_| {}, lost);
+    until_complete(world, "job/waived");
 }
 
 fn variables(password: &str) -> Vec<(&'static str, String)> {
