@@ -227,7 +227,7 @@ pub(crate) fn vhost_and_name(entry: &Value) -> String {
     format!("{} {}", text_field(entry, "vhost"), text_field(entry, "name"))
 }
 
-pub(super) fn entries<'a>(definitions: &'a Map<String, Value>, kind: &str) -> &'a [Value] {
+pub(crate) fn entries<'a>(definitions: &'a Map<String, Value>, kind: &str) -> &'a [Value] {
     definitions.get(kind).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 

@@ -40,8 +40,10 @@ impl ExpendableQueues {
         matches(&self.0, &queue.vhost, &queue.name)
     }
 
+    /// Any client can name a queue `*`, which must not turn into a pattern for all of them.
     pub(crate) fn pattern_for(QueueName { vhost, name }: &QueueName) -> String {
-        if vhost == "/" { name.clone() } else { format!("{vhost}/{name}") }
+        let literal = if vhost == "/" { name.clone() } else { format!("{vhost}/{name}") };
+        literal.replace('*', "?")
     }
 
     pub(crate) fn contains_all(&self) -> bool {

@@ -76,8 +76,8 @@ pub(crate) struct DeadLetterTarget {
 
 impl Backlog {
     /// Counts the queues on these pods, giving consumers up to `patience` to catch up. That takes
-    /// one call, unless the brokers have lost touch. A broker that is down is left out, but any
-    /// other failure makes the whole answer unknown.
+    /// one call, unless the brokers have lost touch. A broker that is down is left out. If none
+    /// answers for another reason, such as a denied or stalled request, the answer is unknown.
     ///
     /// # Errors
     /// kubectl can't be started, or the user interrupted mqctl.
@@ -92,6 +92,7 @@ impl Backlog {
             .within(Duration::from_secs(60));
 
         let mut backlog = Self::default();
+        let mut failure = None;
         for pod in pods {
             if backlog.covers(pod) {
                 continue;
@@ -101,11 +102,15 @@ impl Backlog {
             tools.stop_if_interrupted()?;
             match call.read(&reply) {
                 Ok(part) => backlog.add(part),
-                Err(_) if reply.timed_out || broker::is_down(&reply) => {}
-                Err(reason) => return Ok(Err(reason)),
+                Err(_) if broker::is_down(&reply) => {}
+                Err(reason) => failure = Some(reason),
             }
         }
-        Ok(Ok(backlog))
+
+        Ok(match failure {
+            Some(reason) if backlog.brokers.is_empty() => Err(reason),
+            _ => Ok(backlog),
+        })
     }
 
     pub(crate) fn covers(&self, pod: &str) -> bool {

@@ -163,19 +163,24 @@ fn new_limits(
 
 /// The next import of this profile's definitions file would take the large limit out again.
 fn edit_for_file(profile: &Profile, lifted_policies: &[String]) -> Option<String> {
-    let file = profile.definitions.as_ref()?;
-    let owned = DefinitionsFile::readable(profile)?.document.to_map();
-    let policies = owned.get("policies")?.as_array()?.iter();
+    let definitions = DefinitionsFile::from_profile(profile)?;
+    let mut names = lifted_policies.to_vec();
 
-    let lacking = policies.filter(|policy| policy["definition"][KEY].is_null());
-    let mut names: Vec<String> = lacking.map(queue_types::vhost_and_name).collect();
-    names.retain(|name| lifted_policies.contains(name));
+    // A file that can't be read may own any of them.
+    if let Ok(content) = definitions.read() {
+        let map = content.document.to_map();
+        let policies = queue_types::entries(&map, "policies").iter();
+        let lacking = policies.filter(|policy| policy["definition"][KEY].is_null());
+        let owned: Vec<String> = lacking.map(queue_types::vhost_and_name).collect();
+        names.retain(|name| owned.contains(name));
+    }
+
     (!names.is_empty()).then(|| {
         format!(
             "Once {} is imported into the new release, the queues will drop messages after 20 \
              redeliveries. Before that, add `\"{KEY}\": {VERY_LARGE}` to the definition of these \
              policies in it: {}",
-            file.display(),
+            definitions.file.display(),
             named(&names)
         )
     })

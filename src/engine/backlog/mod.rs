@@ -155,7 +155,7 @@ pub(super) fn add_to(plan: &mut Plan, mut prediction: Prediction) {
     let stopping: Vec<usize> = (0..plan.steps.len()).filter(stops_ready_broker).collect();
 
     // A rollout replaces the broken brokers first, and can still pause before the others.
-    let is_repair = plan.stop_terms.has_unready_pod || prediction.has_silent_broker;
+    let is_repair = plan.stop_terms.has_unready_pod || !prediction.silent.is_empty();
     let can_pause = stopping.iter().all(|&index| plan.steps[index].is_paced);
 
     if let Some(&first) = stopping.first().filter(|_| !losses.is_empty()) {
@@ -205,7 +205,7 @@ pub(crate) fn transient_backlog(
     if let Some(reason) = prediction.unknown {
         return Ok(Err(reason));
     }
-    if prediction.has_silent_broker {
+    if !prediction.silent.is_empty() {
         return Ok(Err("a broker did not respond".to_owned()));
     }
 

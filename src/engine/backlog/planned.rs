@@ -23,7 +23,8 @@ impl PlannedLosses {
     /// `planned` applies unless mqctl has looked again since.
     pub(super) fn note_stop(&mut self, pod: &str, planned: &Prediction) {
         let expected = self.expected.get_or_insert_with(|| planned.clone());
-        self.has_uncounted |= expected.unknown.is_some();
+        self.has_uncounted |=
+            expected.unknown.is_some() || expected.silent.iter().any(|it| it == pod);
 
         for risk in expected.risks.extract_if(.., |risk| risk.pods.iter().any(|it| it == pod)) {
             match risk.cause {

@@ -57,8 +57,8 @@ pub(crate) struct Prediction {
     pub(super) unknown: Option<String>,
     pub(super) needs_consent_to_unknown: bool,
     pub(super) can_drop_rejected: bool,
-    /// A ready broker didn't respond.
-    pub(super) has_silent_broker: bool,
+    /// The ready pods whose broker didn't respond.
+    pub(super) silent: Vec<String>,
     pub(in crate::engine) unreplicated: Option<UnreplicatedQueues>,
     /// The delay queues that send all their messages to one queue, and that queue.
     pub(in crate::engine) delay_targets: BTreeMap<QueueName, QueueName>,
@@ -81,7 +81,7 @@ impl Prediction {
             risks: [transient(&backlog, outage), delayed(&backlog, outage)].concat(),
             expiring: expiring(&backlog, outage),
             can_drop_rejected: backlog.can_drop_rejected,
-            has_silent_broker: !outage.ready.iter().all(|pod| backlog.covers(pod)),
+            silent: outage.ready.iter().filter(|pod| !backlog.covers(pod)).cloned().collect(),
             delay_targets: delay_targets(&backlog),
             unreplicated: backlog.unreplicated,
             ..Self::default()

@@ -1,6 +1,5 @@
 //! Looks at each broker's queues again while a plan runs, right before that broker stops.
 
-use std::cell::Cell;
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
@@ -24,7 +23,7 @@ pub(crate) fn wait_until_drained(run: &mut Execution<'_>, pod: &str) -> Result<b
     let outage = outage(plan, vec![pod.to_owned()], vec![pod.to_owned()], true);
     let is_accepted = plan.stop_terms.is_unconditional || has_release_name(context, plan);
 
-    let has_waited = Cell::new(false);
+    let mut has_waited = false;
     let check = || {
         let prediction = look(context, &plan.target, &outage, is_accepted)?;
         let losses = prediction.losses_to_accept();
@@ -32,9 +31,10 @@ pub(crate) fn wait_until_drained(run: &mut Execution<'_>, pod: &str) -> Result<b
             return Ok(Break(prediction));
         }
 
-        if !has_waited.replace(true) {
+        if !has_waited {
             run.progress.message(&format!("Waiting, so as not to lose {}", losses.join("; ")));
         }
+        has_waited = true;
         Ok(Continue(prediction))
     };
     let limit = plan.reconnect_limit(context);
@@ -51,7 +51,7 @@ pub(crate) fn wait_until_drained(run: &mut Execution<'_>, pod: &str) -> Result<b
         return Err(prediction.explain(failure).into());
     }
     run.report.planned_losses.expected = Some(prediction);
-    Ok(has_waited.get())
+    Ok(has_waited)
 }
 
 /// Like [`wait_until_drained`], for a rollback, which nothing may hold up.

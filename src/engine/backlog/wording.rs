@@ -69,7 +69,8 @@ impl Prediction {
     /// The same, for the losses that need no consent.
     pub(super) fn accepted_losses(&self) -> Vec<String> {
         let mut losses = self.losses(|risk| !risk.needs_consent);
-        if self.unknown.is_some() && !self.needs_consent_to_unknown {
+        let is_unknown = self.unknown.is_some() || !self.silent.is_empty();
+        if is_unknown && !self.needs_consent_to_unknown {
             losses.push("any transient messages, which mqctl could not count".to_owned());
         }
         losses

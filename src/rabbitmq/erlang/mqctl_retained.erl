@@ -34,8 +34,8 @@ set_aside(Broker) ->
       end || Name <- Names ].
 
 
-%% The plugin works from memory, and writes the whole file anew after each change. So if the
-%% original exists, it's the newer one.
+%% The plugin works from memory, and rewrites the whole file after each change. So if the original
+%% exists, it's the newer one.
 put_back(Broker) ->
     {Dir, Aside} = dirs(Broker),
     Existing = mqctl_data_dir:retained_files(Broker, Dir),

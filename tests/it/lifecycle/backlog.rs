@@ -154,14 +154,32 @@ fn a_delay_queue_is_balanced_against_its_target() {
 fn an_unknown_loss_needs_the_name_but_a_silent_broker_counts_as_down() {
     let denied = "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: User \"ci\" cannot \
                   create resource \"pods/exec\" in API group \"\" in the namespace \"rabbitmq\"";
-    let stop = |code, stderr| {
+    let stop = |code, stderr, expendable| {
         let world = with_doctor_probes(World::installed());
+        world.profile("prodmq", &format!("{PROFILE}expendableQueues: ['{expendable}']\n"));
         world.respond(READ_BACKLOG, code, "", stderr);
         world.run(&["stop", "prodmq", "--yes"])
     };
 
-    assert!(stop(1, denied).assert_exit(64).stderr.contains("mqctl could not count"));
-    stop(124, "").assert_exit(0);
+    assert!(stop(1, denied, "orders").assert_exit(64).stderr.contains("mqctl could not count"));
+    for run in [stop(1, denied, "*"), stop(124, "", "orders")] {
+        let run = run.assert_exit(0);
+        assert!(run.stderr.contains("Will lose any transient messages, which mqctl"), "{run}");
+        assert!(last_line(&run).starts_with("Not accounted for: transient messages"), "{run}");
+    }
+}
+
+#[test]
+fn another_broker_answers_if_the_first_cannot_be_asked() {
+    let world = with_doctor_probes(World::installed());
+    world.refuse_times(READ_BACKLOG, 1, "badarg");
+    world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
+}
+
+#[test]
+fn the_suggested_pattern_never_covers_all_queues() {
+    let run = with_backlog(&orders(&json!({"queue": ["/", "*"]}))).run(&RESTART).assert_exit(64);
+    assert!(run.hint().contains(r#"expendableQueues: ["?"]"#), "{run}");
 }
 
 #[test]

@@ -173,6 +173,9 @@ fn a_file_that_owns_the_policy_needs_the_edit_or_the_release_name() {
         world.write("work/profiles/shop.json", &json!({"policies": [policy]}).to_string());
     };
 
+    // The file doesn't exist yet.
+    migrate(&world, &["--queues", "quorum"]).assert_exit(64);
+
     write_file(json!({"max-length": 9}));
     let refused = migrate(&world, &["--queues", "quorum"]).assert_exit(64);
     assert!(refused.stderr.contains(r#"add `"delivery-limit": 1000000000`"#), "{refused}");
