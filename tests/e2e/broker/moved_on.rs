@@ -36,7 +36,7 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, KHEPRI, 1).test(&format!("moved on: {name}"), body)
     };
     vec![
-        test("message files with another extension", another_extension),
+        test("message files with another extension", another_extension).long(),
         test("records with a field inserted", inserted_fields).long(),
         test("a known record without debug information", known_size).long(),
         test("an unknown record without debug information", unknown_size).long(),

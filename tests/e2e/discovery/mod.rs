@@ -20,10 +20,12 @@ const QUEUE: &str = "kept";
 /// Two brokers are enough for a deadlock.
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Setup::builtin(Helm::Four, MNESIA, 2).test("manifests", |world| {
-            installations::manifests(world);
-            survives_a_shutdown(world, NAME);
-        }),
+        Setup::builtin(Helm::Four, MNESIA, 2)
+            .test("manifests", |world| {
+                installations::manifests(world);
+                survives_a_shutdown(world, NAME);
+            })
+            .long(),
         Setup::operator(Helm::Four, MNESIA, 2)
             .test("RabbitmqCluster", |world| {
                 installations::rabbitmq_cluster(world);

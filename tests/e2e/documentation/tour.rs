@@ -16,7 +16,7 @@ use crate::shown::{CONTEXT, HOME, stops};
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(420);
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![Setup::builtin(Helm::Four, KHEPRI, 3).test("tour", |world| tour(world))]
+    vec![Setup::builtin(Helm::Four, KHEPRI, 3).test("tour", |world| tour(world)).long()]
 }
 
 fn tour(world: &World) {

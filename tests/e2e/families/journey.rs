@@ -26,7 +26,7 @@ pub(super) fn tests() -> Vec<Test> {
     // The drill covers clusters for the other families.
     vec![
         test("stable", Family::Stable, Helm::Four, 3).long(),
-        test("bitnami", Family::Bitnami, Helm::Four, 1),
+        test("bitnami", Family::Bitnami, Helm::Four, 1).long(),
         test("version 8 of Bitnami", Family::Bitnami8, Helm::Three, 1).long(),
         test("groundhog2k", Family::Groundhog2k, Helm::Three, 1).long(),
     ]

@@ -335,7 +335,8 @@ impl World {
     /// Kills a command before and after each of its changes, each time in a new world, and then
     /// calls `check`. If nothing is written between two changes, their shared state is checked once.
     ///
-    /// Unless `MQCTL_EVERY_KILL` is set, as it is in `tests/run`, this only tries the middle change.
+    /// Unless `MQCTL_EVERY_KILL` is set, as it is by `tests/run --all`, this only tries the middle
+    /// change.
     pub fn after_each_kill(new: impl Fn() -> Self, args: &[&str], check: impl Fn(&Self)) {
         Self::after_each_kill_before_exit(0, new, args, check);
     }

@@ -31,7 +31,7 @@ pub(super) fn tests() -> Vec<Test> {
     };
 
     vec![
-        test("a hung consumer beside a sound load", KHEPRI, hung_consumer),
+        test("a hung consumer beside a sound load", KHEPRI, hung_consumer).long(),
         test("each alone", KHEPRI, each_alone).long(),
         test("alarms", OLD, alarms).long(),
         test("no plugin at all", MNESIA, without_plugins).long(),

@@ -13,10 +13,7 @@ pub(super) fn rows() -> Vec<Fault> {
             says: &["warning: memory alarm on mq-0"],
             ..Fault::new("memory alarm", ONE_BROKER, fill_memory, "MEM")
         },
-        Fault {
-            is_core: true,
-            ..Fault::new("a broker starts with another cookie", ON_MNESIA, other_cookie, "COOKIE")
-        },
+        Fault::new("a broker starts with another cookie", ON_MNESIA, other_cookie, "COOKIE"),
         Fault {
             is_core: true,
             ..Fault::new("the password was changed by hand", ONE_BROKER, other_password, "CRED-PVC")
