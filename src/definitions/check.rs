@@ -12,7 +12,7 @@ use super::faults::{self, Fault};
 use super::harm::{CutOff, Harm};
 use super::{
     Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile, Import, KINDS, LeftOut,
-    access, position,
+    OtherPasswords, access, position,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{InvalidProfile, Profile};
@@ -138,6 +138,14 @@ impl CheckedDefinitions {
             lines.push(format!("`{file}`: {more}"));
         }
         lines
+    }
+
+    /// For a plan that can't show which passwords differ, so that no consent covers replacing them.
+    pub(crate) fn unseen(mut self) -> Self {
+        if self.definitions.other_passwords == OtherPasswords::Replace {
+            self.definitions.other_passwords = OtherPasswords::Keep;
+        }
+        self
     }
 
     /// Summarizes what the file defines and how many entries are skipped.

@@ -53,6 +53,18 @@ pub struct DefinitionsFile {
     /// The names of the entries to import. `None` imports all entries.
     pub only: Option<Arc<BTreeSet<String>>>,
     pub queue_types: QueueTypes,
+    pub other_passwords: OtherPasswords,
+}
+
+/// What an import does if an existing user's password differs from the file's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OtherPasswords {
+    /// The file may be older than a change of password, and the old one may have leaked.
+    Keep,
+    /// The user has to confirm that with the release name.
+    Replace,
+    /// The file is the authority, as in a rebuild or a migration.
+    Restore,
 }
 
 /// A pending import, with the details that the plan shows.
@@ -115,6 +127,7 @@ pub struct Definitions {
     /// The profile's user.
     pub(super) own_user: String,
     pub(super) managed_users: Vec<String>,
+    pub(super) other_passwords: OtherPasswords,
 }
 
 impl fmt::Display for DefinitionsFile {
@@ -143,6 +156,7 @@ impl DefinitionsFile {
             purpose: ImportPurpose::File,
             only: None,
             queue_types: QueueTypes::AsExported,
+            other_passwords: OtherPasswords::Restore,
         }
     }
 
@@ -182,6 +196,7 @@ impl DefinitionsFile {
     pub(crate) fn selected(&self, document: DefinitionsDocument) -> Definitions {
         let mut content = Definitions::select(document, &self.excluded_user, self.purpose);
         content.managed_users.clone_from(&self.managed_users);
+        content.other_passwords = self.other_passwords;
         content.set_queue_types(self.queue_types);
         if let Some(only) = &self.only {
             content.keep(only);
@@ -242,6 +257,7 @@ impl Definitions {
             left_out_names,
             own_user: own_user.to_owned(),
             managed_users: Vec::new(),
+            other_passwords: OtherPasswords::Restore,
         }
     }
 
@@ -281,6 +297,7 @@ impl Definitions {
             left_out_names: BTreeSet::new(),
             own_user: String::new(),
             managed_users: Vec::new(),
+            other_passwords: OtherPasswords::Restore,
         }
     }
 
@@ -293,6 +310,10 @@ impl Definitions {
         for kind in &KINDS {
             self.document.retain(kind.key, &mut |entry| names.contains(&kind.describe(entry)));
         }
+    }
+
+    pub(crate) fn has_password_hashes(&self) -> bool {
+        self.document.entries("users").any(|user| !text_field(&user, "password_hash").is_empty())
     }
 
     pub(crate) fn has_user(&self, name: &str) -> bool {

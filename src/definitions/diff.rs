@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::changes::{Change, ChangeKind};
+use super::document::text_field;
 use super::harm::{CutOff, Harm, PermissionChanges};
 use super::left_out::{is_built_in, restricts};
-use super::{Definitions, DefinitionsDocument, KINDS, Kind, access, limits};
+use super::{Definitions, DefinitionsDocument, KINDS, Kind, OtherPasswords, access, limits};
 use crate::rabbitmq::versions::Series;
 use crate::rabbitmq::well_known_passwords::{self, HashFault};
 use crate::text::plurals::named;
@@ -33,7 +34,10 @@ pub struct DefinitionsDiff {
     /// A line for each added or changed user and permission, and for the access those users keep.
     access: Vec<String>,
     pub(crate) permissions: PermissionChanges,
-    /// The changes in `permissions` that affect connected clients. It takes a broker to tell.
+    /// The existing users whose password differs from the file's, and stays as it is.
+    pub(crate) kept_passwords: Vec<String>,
+    /// The replaced passwords, and the changes in `permissions` that affect connected clients. It
+    /// takes a broker to tell which those are.
     pub(crate) cut_offs: Vec<CutOff>,
 }
 
@@ -48,7 +52,7 @@ impl DefinitionsDiff {
         let mut changed_users = BTreeSet::new();
         for kind in KINDS.iter().filter(|kind| exported.has_list(kind.key)) {
             let index = exported.index(kind);
-            for entry in content.document.entries(kind.key) {
+            for mut entry in content.document.entries(kind.key) {
                 if is_implicit(kind, &entry) {
                     continue;
                 }
@@ -58,6 +62,10 @@ impl DefinitionsDiff {
                 let existing = candidates
                     .iter()
                     .find(|other| kind.key != "bindings" || has_same_properties(&entry, other));
+
+                if let Some(existing) = existing.filter(|_| kind.key == "users") {
+                    diff.settle_password(content, &mut entry, existing);
+                }
 
                 let is_imported = match existing {
                     None => {
@@ -87,6 +95,27 @@ impl DefinitionsDiff {
             diff.limits.extend(limits::displaced_by_import(&content.document, exported));
         }
         diff
+    }
+
+    /// Removes the file's password from `desired` if the user keeps the current one.
+    fn settle_password(&mut self, content: &Definitions, desired: &mut Value, existing: &Value) {
+        let name = text_field(desired, "name").to_owned();
+        if !password_differs(desired, existing) || content.managed_users.contains(&name) {
+            return;
+        }
+
+        match content.other_passwords {
+            OtherPasswords::Restore => {}
+            OtherPasswords::Replace => self.cut_offs.push(CutOff::by_password(&name)),
+            OtherPasswords::Keep => {
+                self.kept_passwords.push(name);
+                if let Some(fields) = desired.as_object_mut() {
+                    fields.retain(|key, _| {
+                        !key.starts_with("password") && key != "hashing_algorithm"
+                    });
+                }
+            }
+        }
     }
 
     /// Returns whether an import applies the change.
@@ -257,9 +286,7 @@ fn differs(kind: &Kind, desired: &Value, existing: &Value) -> bool {
         "permissions" => &["configure", "write", "read"],
         "topic_permissions" => &["write", "read"],
         "policies" => &["pattern", "apply-to", "priority", "definition"],
-        "users" => {
-            return user_differs(desired, existing) || plain_password_differs(desired, existing);
-        }
+        "users" => return password_differs(desired, existing) || tags_differ(desired, existing),
         "queues" | "exchanges" => return !has_same_properties(desired, existing),
         "parameters" | "global_parameters" => &["value"],
         "vhosts" => return default_queue_type_differs(desired, existing),
@@ -293,16 +320,18 @@ fn is_equal_or_missing(left: &Value, right: &Value) -> bool {
     left.is_null() || right.is_null() || left == right
 }
 
-/// Returns whether an import would change the user. A file without a usable hash says nothing about
-/// the password, which an operator may have set since. If the broker reported only names, only
-/// names are compared.
-fn user_differs(desired: &Value, existing: &Value) -> bool {
+/// A file without a usable hash says nothing about the password, which an operator may have set
+/// since. If the broker reported only names, only names are compared.
+fn password_differs(desired: &Value, existing: &Value) -> bool {
     let has_other_hash = match (password_hash(desired), password_hash(existing)) {
         (Some(desired), Some(existing)) => !desired.is_empty() && desired != existing,
         _ => false,
     };
-    let has_other_tags = !existing["tags"].is_null() && tags(desired) != tags(existing);
-    has_other_hash || has_other_tags
+    has_other_hash || plain_password_differs(desired, existing)
+}
+
+fn tags_differ(desired: &Value, existing: &Value) -> bool {
+    !existing["tags"].is_null() && tags(desired) != tags(existing)
 }
 
 /// Returns the hash without the whitespace that base64 allows.

@@ -8,6 +8,7 @@ use super::{Definitions, DefinitionsDocument, KINDS, Kind, access, known, left_o
 use crate::rabbitmq::connections::Connections;
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::versions::{Series, Version};
+use crate::text::printable::one_line;
 
 /// What a broker does with a user's connections to a virtual host when their access to it changes.
 ///
@@ -131,11 +132,19 @@ impl PermissionChange {
     }
 }
 
-/// A permission change that affects clients that are, or may be, connected.
+/// A change that affects clients that are, or may be, connected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CutOff {
     harm: ClientHarm,
     pub(crate) warning: String,
+}
+
+impl CutOff {
+    /// Clients that aren't connected right now have the old password too.
+    pub(super) fn by_password(user: &str) -> Self {
+        let warning = format!("the current password for `{}` will stop working", one_line(user));
+        Self { harm: ClientHarm::LostAccess, warning }
+    }
 }
 
 /// From least to most serious.

@@ -4,7 +4,7 @@
 use content::{KINDS, Kind};
 
 pub use check::CheckedDefinitions;
-pub use content::{Definitions, DefinitionsFile, Import};
+pub use content::{Definitions, DefinitionsFile, Import, OtherPasswords};
 pub use diff::DefinitionsDiff;
 pub use document::DefinitionsDocument;
 pub(crate) use known::exchange_plugin;

@@ -178,6 +178,7 @@ mod tests {
             purpose: crate::definitions::ImportPurpose::File,
             only: None,
             queue_types: QueueTypes::AsExported,
+            other_passwords: crate::definitions::OtherPasswords::Keep,
         };
         definitions.refusal(&reply(
             70,

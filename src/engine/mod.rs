@@ -19,6 +19,7 @@ use crate::kube::gitops::GitSync;
 use crate::kube::op::Op;
 use crate::kube::owner::Owners;
 use crate::kube::target::Target;
+use crate::live::credentials::old_passwords::PasswordChange;
 use crate::live::journal::DeployOptions;
 use crate::live::observe::require_permissions_for;
 use crate::live::state::{ClusterState, PodState, ProfileMismatch};
@@ -37,7 +38,7 @@ pub use lease::{AdditionalLease, LeaseRequest};
 pub use local::LocalChange;
 pub use notes::PlanNotes;
 pub(crate) use plan_run::PlanRun;
-pub(crate) use step::{Action, StepId, Task};
+pub(crate) use step::{Action, Caveat, StepId, Task};
 pub use step::{Condition, Impact, Step};
 pub(crate) use verb::Verb;
 
@@ -66,6 +67,7 @@ pub(crate) mod lease;
 mod local;
 pub(crate) mod lost_messages;
 mod notes;
+pub(crate) mod old_passwords;
 pub(crate) mod operator;
 pub(crate) mod outdated;
 mod ownership;
@@ -156,6 +158,8 @@ pub struct Plan {
     pub(crate) stop_terms: backlog::StopTerms,
     /// What stopping the brokers would lose. `None` until the plan has been checked.
     pub(crate) prediction: Option<backlog::Prediction>,
+    /// The password changes that an open connection may be older than.
+    pub(crate) password_changes: Vec<PasswordChange>,
 }
 
 /// The controllers that reconcile a release, as they were before the plan.
@@ -216,6 +220,7 @@ impl Plan {
             boot_seconds: state.pods.iter().filter_map(|pod| pod.boot).min(),
             stop_terms: backlog::StopTerms::new(profile, state),
             prediction: None,
+            password_changes: PasswordChange::since_boot(release, state),
             running_pods: running.map(|pod| (pod.name.clone(), pod.state.clone())).collect(),
         }
     }

@@ -132,6 +132,11 @@ pub(crate) trait TaskOutput: Any + Send {
     fn has_losses(&self) -> bool {
         false
     }
+
+    /// Whether the run left out a part of what it was asked to do, without losing anything.
+    fn is_partial(&self) -> bool {
+        false
+    }
 }
 
 impl ExecutionReport {
@@ -174,6 +179,7 @@ impl ExecutionReport {
             None if self.reconnections.as_ref().is_some_and(Reconnections::is_failure) => {
                 ExitCode::ApplicationsMissing
             }
+            None if self.outputs.iter().any(|it| it.is_partial()) => ExitCode::PartialFailure,
             None => ExitCode::Success,
         }
     }

@@ -18,7 +18,7 @@ use super::report::{ExecutionReport, TaskOutput};
 use super::roll_call::RollCall;
 use super::{
     Impact, Plan, PlanRun, StepId, backlog, chart_review, fallback, gitops, guard, health,
-    kept_secrets, outdated, ownership, run,
+    kept_secrets, old_passwords, outdated, ownership, run,
 };
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -197,15 +197,20 @@ impl Context {
         }
 
         let unchecked = plan.clone();
-        let (prediction, admitted) = parallel::both(
-            || backlog::predict(self, &unchecked),
-            || gate::check_all(self, &mut plan, secrets),
-        );
+        let ask_brokers = || {
+            parallel::both(
+                || old_passwords::find(self, &unchecked),
+                || backlog::predict(self, &unchecked),
+            )
+        };
+        let ((holders, prediction), admitted) =
+            parallel::both(ask_brokers, || gate::check_all(self, &mut plan, secrets));
         admitted?;
         guard::check_all(self, &mut plan)?;
         if let Some(prediction) = prediction? {
             backlog::add_to(&mut plan, prediction);
         }
+        old_passwords::add_to(self, &mut plan, &holders);
         chart_review::add_to(self, &mut plan)?;
         Ok(plan)
     }

@@ -223,6 +223,12 @@ impl Step {
         self.impact = self.impact.max(Impact::Destructive(danger));
     }
 
+    /// Makes the step ask for the release name.
+    pub(crate) fn add_caveat(&mut self, caveat: Caveat) {
+        self.effects.extend(caveat.lines);
+        self.needs_release_name.get_or_insert(caveat.reason);
+    }
+
     /// Tells the final data check which losses this step warned the user about.
     pub(crate) fn loses(mut self, losses: impl IntoIterator<Item = Loss>) -> Self {
         self.losses.extend(losses);
@@ -251,6 +257,14 @@ impl Step {
     pub fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op> {
         self.actions.iter().flat_map(|action| action.ops(target, names)).collect()
     }
+}
+
+/// Something that `--yes` doesn't cover, although the step destroys nothing.
+pub(crate) struct Caveat {
+    /// Such as "this may leave data behind".
+    pub(crate) reason: &'static str,
+    /// What will happen, and how to avoid it.
+    pub(crate) lines: Vec<Text>,
 }
 
 /// Marks a step that other planners look for. The module that plans the step declares its id as a

@@ -124,6 +124,17 @@ impl FromStr for ExposedPort {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceRange(String);
 
+impl SourceRange {
+    /// The private networks of RFC 1918.
+    pub(crate) fn private() -> Vec<Self> {
+        ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"].map(|it| Self(it.to_owned())).into()
+    }
+
+    pub(crate) fn everyone() -> Vec<Self> {
+        vec![Self("0.0.0.0/0".to_owned())]
+    }
+}
+
 impl FromStr for SourceRange {
     type Err = ParseError;
 
@@ -191,13 +202,14 @@ pub struct Exposure {
     #[schemars(extend("examples" = ["192.168.1.39"]))]
     pub ip: Option<IpAddr>,
 
-    /// Ports that clients outside the cluster can use.
+    /// Ports that clients outside the cluster can use. With `tls`, a new Service needs them.
     #[schemars(with = "Option<Vec<String>>", length(min = 1), extend("uniqueItems" = true))]
     #[schemars(extend("items" = {"enum": ExposedPort::ALL.map(ExposedPort::name)}))]
     #[schemars(extend("default" = ["amqp"], "examples" = [["amqp", "management"]]))]
     pub ports: Vec<ExposedPort>,
 
-    /// Networks that may connect through the load balancer. Default: all networks, with a warning.
+    /// Networks that may connect through the load balancer. A new one needs them, unless `ip` is a
+    /// private address. Use `0.0.0.0/0` for all. Default: those that the Service already has.
     #[schemars(with = "Option<Vec<String>>", inner(pattern("^[0-9a-fA-F.:]+/[0-9]{1,3}$")))]
     #[schemars(extend("examples" = [["192.168.0.0/16"]]))]
     pub source_ranges: Vec<SourceRange>,
@@ -225,6 +237,15 @@ impl Default for Exposure {
 }
 
 impl Profile {
+    /// Whether `expose` would fall back to plaintext, although the brokers also serve TLS.
+    pub(crate) fn has_ambiguous_ports(&self) -> bool {
+        let fields = self.text.fields();
+        self.expose.is_some()
+            && fields["expose"]["ports"].is_null()
+            && self.tls_secret().is_some()
+            && !self.has_only_tls_listeners()
+    }
+
     pub(crate) fn exposed_ports(&self) -> impl Iterator<Item = ExposedPort> {
         self.expose.iter().flat_map(|exposure| exposure.ports.iter().copied())
     }

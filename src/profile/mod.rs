@@ -47,6 +47,7 @@ mod rehearsal;
 mod release;
 mod restored_objects;
 pub(crate) mod schema;
+mod secrets_files;
 pub mod shortcuts;
 pub mod spec;
 #[cfg(test)]

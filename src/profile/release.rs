@@ -34,7 +34,10 @@ impl Release {
         (protocol, format!("{}.{}.svc", self.names.client_service(), self.target.namespace), port)
     }
 
-    pub fn new(profile: Profile, target: Target) -> Self {
+    pub fn new(mut profile: Profile, target: Target) -> Self {
+        if target.namespace != profile.namespace.as_str() {
+            profile.other_namespace = Some(target.namespace.clone());
+        }
         Self { names: profile.names(), profile, target }
     }
 

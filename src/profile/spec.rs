@@ -34,6 +34,8 @@ pub struct Profile {
     /// Default: `name`.
     pub release: ReleaseName,
     pub namespace: DnsLabel,
+    /// Where `--namespace` puts the release instead.
+    pub other_namespace: Option<String>,
     /// The only kube context this profile can be used with. `None` allows any.
     pub context: Option<String>,
     /// Whether the user must type the release name in a terminal before mqctl deletes data.

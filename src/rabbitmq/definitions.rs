@@ -69,10 +69,15 @@ pub(crate) fn exported_json(reply: &CommandOutput) -> Result<&str, Failure> {
 }
 
 /// Imports JSON definitions. `administrator` gets full access to each new virtual host, unless the
-/// definitions set its permissions there. A failure includes RabbitMQ's own reason.
-pub fn import(definitions: impl StdinSource + 'static, administrator: Option<&str>) -> Call {
-    let call = Function::ImportDefinitions.with(json!({"administrator": administrator}));
-    with_definitions(call, definitions)
+/// definitions set its permissions there. With `keeps_passwords`, existing users keep theirs. A
+/// failure includes RabbitMQ's own reason.
+pub fn import(
+    definitions: impl StdinSource + 'static,
+    administrator: Option<&str>,
+    keeps_passwords: bool,
+) -> Call {
+    let input = json!({"administrator": administrator, "keepsPasswords": keeps_passwords});
+    with_definitions(Function::ImportDefinitions.with(input), definitions)
 }
 
 /// The entry that makes an import fail.
@@ -85,7 +90,7 @@ pub(crate) struct RefusedEntry {
     pub(crate) reason: String,
 }
 
-/// Retries a rejected import piece by piece to find the offending entry.
+/// Retries a rejected import piece by piece to find the offending entry. This replaces no password.
 pub(crate) fn find_refused(definitions: impl StdinSource + 'static) -> Call<Option<RefusedEntry>> {
     with_definitions(Function::FindRefusedDefinition.without_input(), definitions)
 }

@@ -22,16 +22,26 @@ pub(crate) enum FileStatus {
     Tracked,
 }
 
-/// Returns a command that lists the file unless Git ignores it. `core.fsmonitor` is disabled because
-/// a repository unpacked from an archive could use it to make Git run an arbitrary program.
+/// Returns a command that lists the file unless Git ignores it.
 pub(crate) fn status(file: &Path) -> CommandSpec {
+    about(file, &["ls-files", "-t", "--cached", "--others", "--exclude-standard"])
+}
+
+/// Returns a command that exits with 0 if a rule covers the file or directory, and with 1 if not.
+pub(super) fn check_ignore(path: &Path) -> CommandSpec {
+    about(path, &["check-ignore", "--quiet", "--no-index"])
+}
+
+/// `core.fsmonitor` is disabled because a repository unpacked from an archive could use it to make
+/// Git run an arbitrary program.
+fn about(file: &Path, words: &[&str]) -> CommandSpec {
     let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let dir = dir.to_string_lossy();
     let name = file.file_name().unwrap_or_default().to_string_lossy();
 
     let git = ["-c", "core.fsmonitor=false", "-C", &dir];
-    let list = ["ls-files", "-t", "--cached", "--others", "--exclude-standard", "--", &name];
-    CommandSpec::new(Program::Git, [&git[..], &list].concat()).with_timeout(Duration::from_secs(5))
+    let args = [&git[..], words, &["--", &name]].concat();
+    CommandSpec::new(Program::Git, args).with_timeout(Duration::from_secs(5))
 }
 
 impl FileStatus {

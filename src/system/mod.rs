@@ -9,6 +9,7 @@ pub(crate) mod digest;
 pub mod dns_names;
 pub(crate) mod erlang;
 pub(crate) mod git;
+pub(crate) mod git_ignore;
 pub(crate) mod http;
 pub(crate) mod input_file;
 pub(crate) mod machine;

@@ -22,6 +22,7 @@ mod connection;
 mod failed_reads;
 mod hazards;
 mod interruptions;
+mod second_runs;
 mod states;
 
 #[expect(dead_code, reason = "the other transcripts use the rest")]

@@ -7,10 +7,11 @@ use anyhow::Result;
 use clap::{ArgGroup, Args};
 
 use crate::context::Context;
-use crate::engine::{Danger, Plan, PlanRun, Step, Verb};
+use crate::engine::{Danger, Plan, PlanRun, Step, Verb, old_passwords};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::applications::Applications;
+use crate::live::credentials::old_passwords::find_holders;
 use crate::live::observe::StateQuery;
 use crate::live::{Live, discovery};
 use crate::profile::Release;
@@ -65,7 +66,13 @@ pub(super) fn run(args: &CloseArgs, context: &Context) -> Result<ExitCode> {
     let make_plan = || {
         let applications = Applications::fetch(context, release, &query)?;
         let clients = select(args, release, &applications)?;
-        Ok(plan(&state, &applications, &clients))
+        let mut plan = plan(&state, &applications, &clients);
+
+        let (brokers, changes) = (&applications.brokers, &plan.password_changes);
+        let holders =
+            find_holders(context, &release.target, brokers, changes, |id| clients.contains(&id));
+        old_passwords::announce(&mut plan, &holders, Some(0));
+        Ok(plan)
     };
     context.run_plan(PlanRun::from(&make_plan()?).rechecked_by(&make_plan))
 }

@@ -24,12 +24,13 @@ use crate::live::state::{ClusterState, Unfinished};
 use crate::live::{Live, discovery};
 use crate::operations::definitions::import;
 use crate::operations::definitions::prune::Pruning;
-use crate::operations::definitions::{backup, compare, profile_file, tasks};
+use crate::operations::definitions::{backup, compare, kept_passwords, profile_file, tasks};
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, QueueState};
-use crate::text::Text;
+use crate::system::{git, git_ignore};
 use crate::text::plurals::named;
+use crate::text::{Command, Text};
 use crate::ui::output;
 use diff::DiffArgs;
 
@@ -79,7 +80,8 @@ pub struct DefinitionsExportArgs {
 /// and verifies the result. Nothing is deleted.
 ///
 /// The profile's administrator keeps its password and permissions, and `guest` is skipped if it has
-/// a well-known password. If the brokers are still starting, mqctl retries until --timeout.
+/// a well-known password. Other existing users keep their password unless you pass --confirm, and
+/// the exit code is then 3. If the brokers are still starting, mqctl retries until --timeout.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   mqctl definitions import prodmq backup.json     show the plan and ask")]
@@ -171,6 +173,11 @@ fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
     }
     if is_written {
         backup::save(&file, &definitions.to_json_text()?)?;
+        if args.file.is_none() {
+            git_ignore::keep_out(&context.tools.local, &file)?;
+        } else if definitions.has_password_hashes() {
+            warn_of_committable_hashes(context, &file);
+        }
     }
 
     let file = file.display().to_string();
@@ -180,6 +187,25 @@ fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
     let document = DefinitionsExport { target, file, summary, written: is_written, warning };
     context.print_result(|| document, || line);
     Ok(ExitCode::Success)
+}
+
+/// A file with a name of the user's choosing may be meant for Git, so it isn't ignored.
+fn warn_of_committable_hashes(context: &Context, file: &Path) {
+    let is_safe = || {
+        git::FileStatus::read(context.tools.run(&git::status(file))) == Some(git::FileStatus::Safe)
+    };
+    if git::ancestor_dirs(file).is_empty() || is_safe() {
+        return;
+    }
+
+    output::print_warning(format!(
+        "`{}` has password hashes, which anyone who can read the Git repository could try to crack",
+        file.display()
+    ));
+    let rule = git_ignore::rule_for(&file.file_name().unwrap_or_default().to_string_lossy());
+    let ignore =
+        Command::new(["echo", &rule]).unquoted(">>").path(&file.with_file_name(".gitignore"));
+    output::print_hint(ignore.comment("unless you mean to commit it"));
 }
 
 /// Returns a warning if queues are, or may be, missing from the export.
@@ -273,7 +299,9 @@ fn prepare_import(
     on_surplus: OnSurplus,
 ) -> Result<(Plan, ExitCode)> {
     let Release { profile, target, .. } = release;
-    let checked = DefinitionsFile::new(file, profile).examine(profile)?;
+    let other_passwords = kept_passwords::choose(context, target);
+    let file = DefinitionsFile { other_passwords, ..DefinitionsFile::new(file, profile) };
+    let checked = file.examine(profile)?;
     if let Some(failure) = checked.failure() {
         return Err(failure.into());
     }

@@ -9,7 +9,6 @@ use crate::live::state::ClusterState;
 use crate::operations::brokers::volumes;
 use crate::operations::definitions::backup_dir::BackupDir;
 use crate::profile::Release;
-use crate::system::secrets_file;
 use crate::text::{Text, mqctl, text};
 
 pub(super) struct Leftovers<'a> {
@@ -57,8 +56,8 @@ impl<'a> Leftovers<'a> {
     #[expect(clippy::disallowed_methods, reason = "I/O boundary: looks for the secrets file")]
     pub(super) fn warning(&self, state: &ClusterState) -> Option<Text> {
         let profile = &self.release.profile;
-        let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
-        let is_only_copy = state.secret.is_some() && profile.has_secrets_file() && !file.is_file();
+        let has_file = profile.secrets_files().nearest().is_file();
+        let is_only_copy = state.secret.is_some() && profile.has_secrets_file() && !has_file;
         is_only_copy.then(|| {
             text![
                 "the password isn't saved in a secrets file; to save it, run: ",

@@ -38,12 +38,10 @@ impl Export<'_> {
             return None;
         }
 
-        Some(exposure::manifest(&ExposeInput {
-            release: self.release,
-            state: &ClusterState::default(),
-            exposure: self.release.profile.expose.as_ref()?,
-            timeout: exposure::LIMIT,
-        }))
+        let no_state = ClusterState::default();
+        let state = self.state.as_ref().unwrap_or(&no_state);
+        let declared = self.release.profile.expose.as_ref()?;
+        Some(exposure::manifest(&ExposeInput::new(self.release, state, declared)))
     }
 
     /// The objects, each with an explicit namespace. Many charts leave that to Helm, and kubectl

@@ -23,6 +23,7 @@ use crate::live::observe::StateQuery;
 use crate::live::preview::render;
 use crate::live::state::ClusterState;
 use crate::live::state::volume_settings::{self, INITIAL_QUEUE_TYPE};
+use crate::operations::deploy::load_balancers;
 use crate::profile::{self, Release};
 use crate::system::process::Program;
 use crate::text::mqctl;
@@ -183,6 +184,15 @@ fn export_release(args: &ExportArgs, format: ExportFormat, context: &Context) ->
     }
 
     let export = Export { release: &release, format, state, values, rendering };
+    if let Some(state) = &export.state {
+        let declares_service = export.external_service().is_some();
+        load_balancers::require_decided(
+            &release,
+            state,
+            &export.rendering.objects,
+            declares_service,
+        )?;
+    }
     print(context, &release, format, export.to_yaml(), export.notes());
     Ok(())
 }

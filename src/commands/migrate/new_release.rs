@@ -23,7 +23,6 @@ use crate::profile::{self, Profile, Release};
 use crate::rabbitmq::shovels;
 use crate::system::dns_names::ReleaseName;
 use crate::system::secret::SecretKind;
-use crate::system::secrets_file::secrets_file_path;
 use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
 
@@ -130,7 +129,7 @@ impl NewRelease {
                 let message = format!("the {kind} for `{name}` does not match the old release's");
                 let hint = format!(
                     "move {} aside, and mqctl will recreate it with the old credentials",
-                    secrets_file_path(&profile.path, name).display()
+                    profile.secrets_files().nearest().display()
                 );
                 return Err(Failure::before_changes(ErrorKind::Mismatch, message)
                     .hint(hint)

@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
 use crate::live::discovery;
+use crate::operations::definitions::kept_passwords;
 use crate::operations::deploy::request::Mode;
 use crate::text::{Command, mqctl};
 use crate::ui::output;
@@ -88,7 +89,8 @@ pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
         }
     }
 
-    if args.detailed_exitcode && plan.changes() {
+    let keeps_passwords = plan.steps.iter().any(|step| step.is(kept_passwords::STEP));
+    if args.detailed_exitcode && (plan.changes() || keeps_passwords) {
         return Ok(ExitCode::ChangesFound);
     }
     Ok(ExitCode::Success)

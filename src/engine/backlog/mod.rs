@@ -94,6 +94,12 @@ pub(super) fn predict(context: &Context, plan: &Plan) -> Result<Option<Predictio
     Ok(Some(Prediction::new(Ok(answer.unwrap_or_default()), &outage)))
 }
 
+/// Whether a broker is unready, or doesn't respond.
+pub(super) fn is_repair(plan: &Plan) -> bool {
+    let has_silent_broker = plan.prediction.as_ref().is_some_and(|it| !it.silent.is_empty());
+    plan.stop_terms.has_unready_pod || has_silent_broker
+}
+
 /// The others count as down.
 fn ready_pods(plan: &Plan) -> Vec<String> {
     let is_up = |state: &PodState| *state == PodState::Ready && !plan.starts_from_outage;
@@ -154,19 +160,19 @@ pub(super) fn add_to(plan: &mut Plan, mut prediction: Prediction) {
     };
     let stopping: Vec<usize> = (0..plan.steps.len()).filter(stops_ready_broker).collect();
 
+    plan.prediction = Some(prediction.clone());
+
     // A rollout replaces the broken brokers first, and can still pause before the others.
-    let is_repair = plan.stop_terms.has_unready_pod || !prediction.silent.is_empty();
     let can_pause = stopping.iter().all(|&index| plan.steps[index].is_paced);
 
     if let Some(&first) = stopping.first().filter(|_| !losses.is_empty()) {
-        if is_repair && can_pause {
+        if is_repair(plan) && can_pause {
             let warning = "without the release name, mqctl will pause rather than lose ";
             plan.warnings.push(text![warning, losses.join("; ")]);
         } else {
             ask_for_name(&mut plan.steps[first], &prediction);
         }
     }
-    plan.prediction = Some(prediction);
 }
 
 fn ask_for_name(step: &mut Step, prediction: &Prediction) {

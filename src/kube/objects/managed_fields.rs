@@ -30,6 +30,11 @@ impl ManagedFields {
         self.managers(path).next().is_some() && !self.is_edited(path)
     }
 
+    /// Like [`Self::is_as_deployed`], but also true if the object doesn't record its managers.
+    pub(crate) fn may_be_as_deployed(&self, path: &str) -> bool {
+        self.0.is_empty() || self.is_as_deployed(path)
+    }
+
     /// Whether someone else has set this field or a part of it.
     pub(crate) fn is_edited(&self, path: &str) -> bool {
         self.managers(path).any(|manager| !DEPLOYERS.contains(&manager))

@@ -8,6 +8,9 @@ use serde_json::Value;
 
 use super::Metadata;
 
+/// Cloud providers accept this annotation in place of `loadBalancerSourceRanges`.
+const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
+
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Service {
@@ -29,6 +32,7 @@ pub struct ServiceSpec {
     pub selector: BTreeMap<String, String>,
     pub publish_not_ready_addresses: bool,
     pub internal_traffic_policy: Option<String>,
+    pub ip_family_policy: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -102,23 +106,74 @@ impl Service {
         self.is_headless() && !self.spec.publish_not_ready_addresses
     }
 
+    /// Whether this is a load balancer that may be on the internet, and doesn't say who may use it.
+    pub(crate) fn lacks_source_ranges(&self) -> bool {
+        self.may_be_public() && self.source_ranges().next().is_none()
+    }
+
+    /// Like [`Self::lacks_source_ranges`], but also true if the ranges include every address.
+    pub(crate) fn admits_every_network(&self) -> bool {
+        let has_catch_all = self.source_ranges().any(|range| range.trim().ends_with("/0"));
+        self.lacks_source_ranges() || (self.may_be_public() && has_catch_all)
+    }
+
+    fn may_be_public(&self) -> bool {
+        self.service_type() == "LoadBalancer" && !self.requested_ip().is_some_and(is_private)
+    }
+
+    fn source_ranges(&self) -> impl Iterator<Item = &str> {
+        let annotated = self.metadata.annotation(SOURCE_RANGES).filter(|list| !list.is_empty());
+        let listed = self.spec.load_balancer_source_ranges.iter().map(String::as_str);
+        listed.chain(annotated.into_iter().flat_map(|list| list.split(',')))
+    }
+
+    pub(crate) fn requested_ip(&self) -> Option<IpAddr> {
+        self.spec.load_balancer_ip.as_deref()?.parse().ok()
+    }
+
+    /// Whether the load balancer has assigned this address. An IPv6 address can be written in
+    /// several ways.
+    pub(crate) fn has_address(&self, address: IpAddr) -> bool {
+        self.load_balancer_addresses().iter().any(|assigned| assigned.parse() == Ok(address))
+    }
+
     /// Returns the requested address if the load balancer hasn't assigned it.
     pub fn unassigned_ip(&self) -> Option<&str> {
         if self.service_type() != "LoadBalancer" {
             return None;
         }
-        let requested = self.spec.load_balancer_ip.as_deref()?;
-
-        // Compare parsed addresses, because an IPv6 address can be written in several ways.
-        let address: IpAddr = requested.parse().ok()?;
-        let is_assigned =
-            self.load_balancer_addresses().iter().any(|assigned| assigned.parse() == Ok(address));
-        (!is_assigned).then_some(requested)
+        let is_assigned = self.has_address(self.requested_ip()?);
+        self.spec.load_balancer_ip.as_deref().filter(|_| !is_assigned)
     }
 
     /// Returns the load balancer's addresses. On some clouds, these are hostnames.
     pub fn load_balancer_addresses(&self) -> Vec<String> {
         let ingress = self.status.load_balancer.ingress.iter().cloned();
         ingress.filter_map(|ingress| ingress.ip.or(ingress.hostname)).collect()
+    }
+}
+
+/// Whether the internet has no route to this address.
+fn is_private(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(address) => {
+            let is_carrier_grade = matches!(address.octets(), [100, 64..128, ..]);
+            address.is_private() || address.is_loopback() || is_carrier_grade
+        }
+        IpAddr::V6(address) => address.is_unique_local() || address.is_loopback(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tells_private_addresses_from_public_ones() {
+        let is_private = |text: &str| is_private(text.parse().unwrap());
+        let private = ["192.168.1.39", "10.0.0.1", "172.31.0.1", "100.127.0.1", "fd00::9"];
+        let public = ["172.32.0.1", "100.128.0.1", "203.0.113.7", "2001:db8::1", "0.0.0.0"];
+        assert!(private.into_iter().all(is_private));
+        assert!(!public.into_iter().any(is_private));
     }
 }

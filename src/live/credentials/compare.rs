@@ -74,9 +74,11 @@ impl CredentialView {
 
 /// The secrets from the profile's sources or the secrets file.
 pub fn local(credentials: &ResolvedCredentials, profile: &Profile) -> CredentialView {
-    let from_file = credentials.origins.iter().any(|(_, origin)| *origin == CredentialOrigin::File);
-    let who =
-        if from_file { credentials.file_title.clone() } else { format!("{}.yaml", profile.name) };
+    let in_file = |kind: &SecretKind| *credentials.origin(*kind) == CredentialOrigin::File;
+    let who = match SecretKind::BOTH.into_iter().rfind(in_file) {
+        Some(kind) => credentials.title_of_file_with(kind).to_owned(),
+        None => format!("{}.yaml", profile.name),
+    };
     let mut view = CredentialView::new(who, &credentials.secrets);
 
     // Brokers that mqctl didn't install may keep their cookie on the volume.

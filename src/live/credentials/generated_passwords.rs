@@ -45,13 +45,13 @@ impl GeneratedPasswords {
 
         passwords.all = state.user_passwords.clone().unwrap_or_default();
         if profile.has_secrets_file() {
-            let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
-            let stored = secrets_file::read_file(&file)?;
+            let files = profile.secrets_files();
+            let (stored, _) = files.read()?;
 
             // Don't write secrets into a pipeline's fresh checkout.
             let is_in_use = SecretKind::BOTH.iter().any(|kind| stored.get(*kind).is_some());
             if is_in_use || state.stateful_set.is_none() {
-                passwords.file = Some(secrets_file::real_path(&file)?);
+                passwords.file = Some(secrets_file::real_path(&files.own)?);
             }
             passwords.in_file = stored.users;
         }

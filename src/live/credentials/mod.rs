@@ -2,7 +2,7 @@
 //! the cluster, in that order, and generates whatever is still missing and has no source.
 
 use std::io::IsTerminal as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Once;
 
 use anyhow::Result;
@@ -37,6 +37,7 @@ mod commands;
 pub mod compare;
 pub(crate) mod for_clients;
 pub(crate) mod generated_passwords;
+pub(crate) mod old_passwords;
 pub(crate) mod outdated;
 pub mod pod_secrets;
 pub(crate) mod retired;
@@ -74,14 +75,41 @@ pub enum CredentialOrigin {
 pub struct ResolvedCredentials {
     pub secrets: SecretStore,
     pub origins: Vec<(SecretKind, CredentialOrigin)>,
+    /// The secrets file to write to.
     pub file: PathBuf,
     /// The file's display name in plans and messages.
     pub file_title: String,
+    pub inherited: Option<Inherited>,
     /// Whether mqctl's Secret already holds these values for both secrets.
     pub in_cluster: bool,
 }
 
+/// The credentials that a copy in another namespace takes from the profile's main secrets file.
+#[derive(Debug)]
+pub struct Inherited {
+    pub(crate) kinds: Vec<SecretKind>,
+    pub(crate) file: PathBuf,
+    title: String,
+}
+
 impl ResolvedCredentials {
+    fn none() -> Self {
+        Self {
+            secrets: SecretStore::default(),
+            origins: Vec::new(),
+            file: PathBuf::new(),
+            file_title: String::new(),
+            inherited: None,
+            in_cluster: false,
+        }
+    }
+
+    /// The display name of the file that has this secret, or that would get it.
+    pub(crate) fn title_of_file_with(&self, kind: SecretKind) -> &str {
+        let inherited = self.inherited.as_ref().filter(|it| it.kinds.contains(&kind));
+        inherited.map_or(&self.file_title, |it| &it.title)
+    }
+
     pub fn origin(&self, kind: SecretKind) -> &CredentialOrigin {
         match self.origins.iter().find(|(known, _)| *known == kind) {
             Some((_, origin)) => origin,
@@ -150,7 +178,7 @@ impl ResolvedCredentials {
             | CredentialOrigin::Cluster
             | CredentialOrigin::Variable(_)
             | CredentialOrigin::Values
-            | CredentialOrigin::Generated => &self.file_title,
+            | CredentialOrigin::Generated => self.title_of_file_with(kind),
         }
     }
 }
@@ -187,10 +215,7 @@ pub(crate) fn for_init(
     profile: &Profile,
     mut from_values: SecretStore,
 ) -> Result<ResolvedCredentials> {
-    let path = secrets_file::secrets_file_path(&profile.path, &profile.name);
-    let file = secrets_file::real_path(&path)?;
-    let mut credentials =
-        resolve_all(context, profile, file, secrets_file::read_file(&path)?, &[])?;
+    let mut credentials = from_files(profile, secrets_file::real_path)?;
 
     for (kind, name) in VARIABLES {
         if let Some(source) = source_of(profile, kind) {
@@ -355,12 +380,10 @@ pub(crate) fn on_this_machine(context: &Context, profile: &Profile) -> Result<Re
         return from_pods(context, profile);
     }
 
-    let default_path = secrets_file::secrets_file_path(&profile.path, &profile.name);
-    let file = secrets_file::real_path(&default_path)?;
-    let from_file = secrets_file::read_file(&default_path)?;
-
+    let mut credentials = from_files(profile, secrets_file::real_path)?;
     commands::require_approval(context, profile)?;
-    resolve_all(context, profile, file, from_file, &SecretKind::BOTH)
+    read_sources(context, profile, &mut credentials, &SecretKind::BOTH)?;
+    Ok(credentials)
 }
 
 /// The secrets to check against the brokers. If neither the profile nor the secrets file has the
@@ -396,15 +419,14 @@ pub(crate) fn local_to_compare(
         return from_pods(context, profile);
     }
 
-    let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
-    let mut from_file = secrets_file::read_file(&file)?;
+    let mut credentials = from_files(profile, |path| Ok(path.to_owned()))?;
     let is_approved = commands::are_approved(context, profile);
 
     let mut wanted = Vec::new();
     for kind in SecretKind::BOTH {
         match source_of(profile, kind) {
             Some(source @ SecretSource::Command(_)) if !is_approved => {
-                from_file.remove(kind);
+                credentials.forget(kind);
                 output::print_warning(format!(
                     "skipping the {kind} check: its {source} is not approved on this machine \
                      (use --allow-commands to run it)"
@@ -414,8 +436,9 @@ pub(crate) fn local_to_compare(
         }
     }
 
+    read_sources(context, profile, &mut credentials, &wanted)?;
+
     // The Secret may be missing or unreadable, which is for the command to report.
-    let mut credentials = resolve_all(context, profile, file, from_file, &wanted)?;
     fall_back_to_cluster(context, profile, &mut credentials).ok();
     Ok(credentials)
 }
@@ -458,41 +481,52 @@ fn fall_back_to_cluster(
 
 /// Without a profile, the secrets are found through the pod template.
 fn from_pods(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
-    let mut credentials =
-        resolve_all(context, profile, PathBuf::new(), SecretStore::default(), &[])?;
+    let mut credentials = ResolvedCredentials::none();
     credentials.add_missing(login::fetch_secrets(context, profile)?, &CredentialOrigin::Cluster);
     Ok(credentials)
 }
 
-fn resolve_all(
+/// `locate` finds the file behind a path.
+fn from_files(
+    profile: &Profile,
+    locate: fn(&Path) -> Result<PathBuf>,
+) -> Result<ResolvedCredentials> {
+    let files = profile.secrets_files();
+    let file = locate(&files.own)?;
+    let shared = files.shared.as_deref().map(locate).transpose()?;
+    let (mut stored, mut kinds) = files.read()?;
+    kinds.retain(|kind| source_of(profile, *kind).is_none());
+
+    let title = |file: &Path| secrets_file::title(file, &profile.path);
+    let shared = shared.filter(|_| !kinds.is_empty());
+    let mut credentials = ResolvedCredentials {
+        file_title: title(&file),
+        file,
+        inherited: shared.map(|file| Inherited { kinds, title: title(&file), file }),
+        ..ResolvedCredentials::none()
+    };
+    credentials.secrets.values = std::mem::take(&mut stored.values);
+    credentials.add_missing(stored, &CredentialOrigin::File);
+    Ok(credentials)
+}
+
+/// A source replaces the file even if it's absent here, since a rotation doesn't update the file.
+fn read_sources(
     context: &Context,
     profile: &Profile,
-    file: PathBuf,
-    mut from_file: SecretStore,
+    credentials: &mut ResolvedCredentials,
     wanted: &[SecretKind],
-) -> Result<ResolvedCredentials> {
-    let mut credentials = ResolvedCredentials {
-        secrets: SecretStore::default(),
-        origins: Vec::new(),
-        file_title: secrets_file::title(&file, &profile.path),
-        file,
-        in_cluster: false,
-    };
-
+) -> Result<()> {
     let absent = absent_sources(context, profile);
     for &kind in wanted {
-        if absent.iter().any(|(other, _)| *other == kind) {
-            // The file may be older than the source, since a rotation doesn't update it.
-            from_file.remove(kind);
-        } else if let Some(source) = source_of(profile, kind) {
+        let Some(source) = source_of(profile, kind) else { continue };
+        credentials.forget(kind);
+        if absent.iter().all(|(other, _)| *other != kind) {
             let secret = resolve(context, profile, kind, source)?;
             credentials.insert(kind, secret, CredentialOrigin::Profile(source.to_string()));
         }
     }
-
-    credentials.secrets.values = std::mem::take(&mut from_file.values);
-    credentials.add_missing(from_file, &CredentialOrigin::File);
-    Ok(credentials)
+    Ok(())
 }
 
 /// Checks that the local secrets match mqctl's Secret in the cluster, then fills in any missing
@@ -579,13 +613,13 @@ fn not_found_error(
         volumes.join(", ")
     );
 
-    let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
+    let files = profile.secrets_files();
     Failure::before_changes(ErrorKind::Mismatch, message)
         .hint(hint_for_missing(missing, profile, state))
         .hint(format!(
             "or restore {} (keys erlangCookie, password; chmod 600), or supply the originals \
              through `credentials` in the profile",
-            file.display()
+            files.nearest().display()
         ))
         .code(ErrorCode::CredUnknown)
         .into()

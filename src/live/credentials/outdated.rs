@@ -9,7 +9,6 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, SecretSource};
 use crate::system::secret::{SecretKind, SecretStore};
-use crate::system::secrets_file::secrets_file_path;
 use crate::text::{Command, Text, mqctl, text};
 
 /// A secrets file or a source that still has a retired secret.
@@ -67,23 +66,30 @@ impl Outdated {
     }
 
     fn in_file(retired: &[SecretKind], profile: &Profile, state: &ClusterState) -> Self {
-        let file = secrets_file_path(&profile.path, &profile.name);
+        let files = profile.secrets_files();
+        let file = files.nearest();
         let were = if retired.len() == 1 { "was" } else { "were" };
         let problem =
             format!("{} is outdated: the {} in it {were} retired", file.display(), join(retired));
 
         let hint = if state.secret.is_some() || state.has_existing_data() {
             text!["update it: ", adopt_command(profile)]
+        } else if file == files.own {
+            set_aside(file)
         } else {
-            set_aside(&file, &profile.name)
+            // The release in the profile's own namespace may still need that file.
+            let keys: Vec<&str> = retired.iter().map(|kind| kind.key()).collect();
+            let (own, keys) = (files.own.display(), keys.join(", "));
+            format!("write a new {} to {own} (key {keys}; chmod 600)", join(retired)).into()
         };
         Self { problem, hint }
     }
 }
 
 /// The hint after a purge, when the cluster has no secrets to update the file from.
-fn set_aside(file: &Path, profile: &str) -> Text {
-    let copy = file.with_file_name(format!("retired.{profile}.secrets.yaml"));
+fn set_aside(file: &Path) -> Text {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let copy = file.with_file_name(format!("retired.{name}"));
     let rename = Command::new(["mv"]).path(file).path(&copy);
     text!["move it aside so that mqctl generates new secrets: ", rename]
 }

@@ -7,11 +7,14 @@ use serde_json::Value;
 
 use crate::kube::objects::Metadata;
 use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::secret_use::SecretUse;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
 use crate::live::applications::Workload;
 use crate::profile::Release;
+use crate::rabbitmq::users::{ApplicationUser, Binding, PasswordSource};
+use crate::system::secret::{KEYS, SecretKind};
 
 /// Listing only pods would miss an application that is scaled to zero or runs once a day.
 const WORKLOADS: &str = "deployments,statefulsets,daemonsets,cronjobs,pods";
@@ -19,9 +22,13 @@ const WORKLOADS: &str = "deployments,statefulsets,daemonsets,cronjobs,pods";
 const POD_SPECS: [&str; 3] =
     ["/spec/jobTemplate/spec/template/spec", "/spec/template/spec", "/spec"];
 
+/// The keys in a binding's Secret that contain the password.
+pub(crate) const WITH_PASSWORD: [&str; 2] = ["password", "uri"];
+
+#[derive(Clone, Debug)]
 pub(crate) struct SecretKey {
-    namespace: String,
-    secret: String,
+    pub(super) namespace: String,
+    pub(super) secret: String,
     key: String,
 }
 
@@ -30,8 +37,28 @@ impl SecretKey {
         Self { namespace: namespace.to_owned(), secret: secret.to_owned(), key: key.to_owned() }
     }
 
-    fn is_read_by(&self, pod: &PodSpec) -> bool {
-        let uses = pod.secret_uses();
+    /// The keys that hold the password of one of the profile's `users`.
+    pub(crate) fn of_user(release: &Release, user: &ApplicationUser) -> Vec<Self> {
+        let namespace = &release.target.namespace;
+        let mut keys = vec![match &user.password {
+            PasswordSource::Generated => {
+                Self::new(namespace, &release.names.user_passwords, &user.name)
+            }
+            PasswordSource::Secret { name, key } => Self::new(namespace, name, key),
+        }];
+        if let Some(Binding { namespace, name }) = &user.binding {
+            keys.extend(WITH_PASSWORD.map(|key| Self::new(namespace, name, key)));
+        }
+        keys
+    }
+
+    /// The keys in mqctl's own Secret that hold the administrator's password.
+    pub(crate) fn of_administrator(release: &Release) -> impl Iterator<Item = Self> {
+        let keys = KEYS.into_iter().filter(|(_, kind)| *kind == SecretKind::Password);
+        keys.map(|(key, _)| Self::new(&release.target.namespace, &release.names.secret, key))
+    }
+
+    pub(super) fn is_among(&self, uses: &[SecretUse<'_>]) -> bool {
         uses.iter().any(|it| it.secret == self.secret && it.key.is_none_or(|key| key == self.key))
     }
 }
@@ -60,7 +87,9 @@ pub(crate) fn workloads(tools: &Tools, release: &Release, keys: &[SecretKey]) ->
         }
 
         for (object, pod) in applications(listed.permitted()?, release, namespace) {
-            let read = keys.iter().find(|key| key.namespace == namespace && key.is_read_by(&pod));
+            let read = keys
+                .iter()
+                .find(|key| key.namespace == namespace && key.is_among(&pod.secret_uses()));
             if let Some((workload, key)) = workload_of(&object).zip(read) {
                 readers.found.insert(workload, key.secret.clone());
             }

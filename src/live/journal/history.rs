@@ -14,6 +14,15 @@ const MAX_BYTES: usize = 128 << 10;
 /// The size limit for one entry's profile changes.
 const MAX_CHANGE_BYTES: usize = 16 << 10;
 
+/// How a summary begins if the plan replaces the administrator's password.
+const ROTATES_PASSWORD: &str = "Rotate the password";
+
+/// The words that a summary has to use if the plan replaces another user's password. They're the
+/// only record of that, so [`Entry::changes_password`] reads them in stored entries.
+pub(crate) fn password_for(user: &str) -> String {
+    format!("the password for `{user}`")
+}
+
 /// One run of a command that changed the release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -60,6 +69,14 @@ impl Entry {
         Subcommand::of(&self.command) == Some(subcommand)
     }
 
+    fn changes_password(&self, user: &str, is_administrator: bool) -> bool {
+        if is_administrator {
+            self.ran(Subcommand::Credentials) && self.summary.starts_with(ROTATES_PASSWORD)
+        } else {
+            self.summary.contains(&password_for(user))
+        }
+    }
+
     fn is_restore(&self) -> bool {
         self.command == "backup restore"
     }
@@ -92,6 +109,24 @@ impl Journal {
         while self.history.len() > MAX_ENTRIES || json_size(&self.history) > MAX_BYTES {
             self.history.remove(0);
         }
+    }
+
+    /// When mqctl last began to replace this user's password, unless that failed or was undone.
+    pub(crate) fn password_changed(&self, user: &str, is_administrator: bool) -> Option<Timestamp> {
+        let mut changed = None;
+        let mut before_unfinished = None;
+        for entry in &self.history {
+            if entry.changes_password(user, is_administrator)
+                && entry.outcome != Some(Outcome::Failed)
+            {
+                let is_finished = entry.outcome == Some(Outcome::Succeeded);
+                before_unfinished = (!is_finished).then_some(changed);
+                changed = Some(entry.time);
+            } else if entry.ran(Subcommand::Abandon) && is_administrator {
+                changed = before_unfinished.take().unwrap_or(changed);
+            }
+        }
+        changed
     }
 
     /// Whether the last restore succeeded and started no earlier than `time`.

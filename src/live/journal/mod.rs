@@ -25,7 +25,7 @@ pub(crate) use verify::verify;
 
 pub(crate) mod baselines;
 mod chart_switch;
-mod history;
+pub(crate) mod history;
 mod last_good;
 mod operation;
 pub mod recovery;

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::ClusterState;
+use crate::profile::Profile;
 
 pub(crate) const INITIAL_QUEUE_TYPE: &str = "initialQueueType";
 const NODE_NAMES: &str = "nodeNames";
@@ -39,6 +40,23 @@ impl ClusterState {
         let queue_type = self.initial_queue_type().map(|kind| (INITIAL_QUEUE_TYPE, kind));
         let node_names = self.volume_annotations().map(|all| (NODE_NAMES, node_names(&all)));
         queue_type.into_iter().chain(node_names)
+    }
+}
+
+impl Profile {
+    /// What the chart would record on new volumes.
+    pub(crate) fn claim_annotations(&self) -> Annotations {
+        let value = |key: &str| self.builtin_text(&[key]);
+
+        let mut annotations = Annotations::new();
+        if value(INITIAL_QUEUE_TYPE).or(value("defaultQueueType")) == Some("quorum") {
+            annotations.insert("mqctl/initial-queue-type".to_owned(), "quorum".to_owned());
+        }
+        if self.uses_embedded_chart() && !self.uses_operator() && value(NODE_NAMES) != Some("full")
+        {
+            annotations.insert("mqctl/node-names".to_owned(), "portable".to_owned());
+        }
+        annotations
     }
 }
 

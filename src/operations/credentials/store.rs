@@ -50,6 +50,21 @@ pub(crate) fn write_secrets_file(
     Some(step)
 }
 
+/// Gives a copy's own secrets file the credentials that it doesn't get otherwise. Without them, a
+/// later rotation of the original would change what a reinstall of the copy uses.
+pub(crate) fn keep_inherited(
+    credentials: &ResolvedCredentials,
+    replaced: &[SecretKind],
+) -> Option<Step> {
+    let mut names = credentials.inherited.as_ref()?.kinds.clone();
+    names.retain(|kind| !replaced.contains(kind));
+    let source = credentials.title_of_file_with(*names.first()?);
+
+    let detail = format!("{} from {source}, mode 0600", list(&names));
+    let write = LocalChange::ReplaceSecrets { file: credentials.file.clone(), names };
+    Some(Step::changes(Verb::WRITE_NEW, &credentials.file_title, detail).action(write))
+}
+
 pub(crate) fn list(kinds: &[SecretKind]) -> String {
     kinds.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
 }

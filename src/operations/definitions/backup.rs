@@ -16,6 +16,7 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::definitions::{export, exported_json};
 use crate::system::atomic_file::{self, Readers};
+use crate::system::git_ignore;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::ui::output;
 
@@ -72,7 +73,8 @@ impl Task for SaveDefinitions {
 
         // Only the complete plan shows whether the file could end up being the only copy.
         let is_optional = self.is_precaution && run.plan.steps.iter().all(is_reversible);
-        match save_answer(&self.file, &reply) {
+        let saved = save_answer(&self.file, &reply);
+        match saved.and_then(|()| git_ignore::keep_out(&run.context.tools.local, &self.file)) {
             Err(error) if is_optional => {
                 let warning = format!("continuing without saving the definitions: {error:#}");
                 output::print_warning(warning);

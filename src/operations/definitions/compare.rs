@@ -37,7 +37,7 @@ pub(crate) fn compare(
     exported: &DefinitionsDocument,
 ) -> Result<DefinitionsDiff> {
     let mut diff = DefinitionsDiff::for_restore(file, exported);
-    diff.cut_offs = fetch_cut_offs(context, broker, &diff.permissions)?;
+    diff.cut_offs.extend(fetch_cut_offs(context, broker, &diff.permissions)?);
     Ok(diff)
 }
 

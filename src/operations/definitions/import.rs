@@ -2,10 +2,12 @@
 
 use std::path::PathBuf;
 
-use super::backup;
 use super::tasks::{ImportDefinitions, compare_definitions};
+use super::{backup, kept_passwords};
 use crate::definitions::harm::{ClientHarm, Harm};
-use crate::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
+use crate::definitions::{
+    CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import, OtherPasswords,
+};
 use crate::engine::{Action, Danger, Impact, Loss, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::kube::op::Op;
@@ -18,7 +20,9 @@ use crate::text::Text;
 use crate::text::plurals::named;
 
 pub(crate) fn op(target: &Target, pod: &str, definitions: &DefinitionsFile) -> Op {
-    rabbitmq::definitions::import(definitions.clone(), definitions.administrator()).op(target, pod)
+    let keeps_passwords = definitions.other_passwords == OtherPasswords::Keep;
+    rabbitmq::definitions::import(definitions.clone(), definitions.administrator(), keeps_passwords)
+        .op(target, pod)
 }
 
 /// Returns the action that imports the definitions through this pod.
@@ -85,9 +89,12 @@ pub(crate) fn plan(
     warnings.extend(diff.warnings());
 
     let subject = format!("{} has the definitions from {file}", target.release);
-    let result = match diff.conflicts().as_slice() {
+    let kept = diff.kept_passwords.clone();
+    let mut exceptions = diff.conflicts();
+    exceptions.extend(kept_passwords::describe(&kept));
+    let result = match exceptions.as_slice() {
         [] => format!("{subject}: {}", checked.summary()),
-        conflicts => format!("{subject}, except for {}", named(conflicts)),
+        exceptions => format!("{subject}, except for {}", named(exceptions)),
     };
 
     let prunes = pruning.deletion.is_some();
@@ -107,6 +114,7 @@ pub(crate) fn plan(
         steps.extend(pruning.backup);
     }
     steps.extend(pruning.deletion);
+    steps.extend(kept_passwords::step(kept));
     warnings.extend(pruning.warnings);
 
     Ok(Plan {

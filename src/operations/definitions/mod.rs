@@ -13,6 +13,7 @@ pub(crate) mod backup_dir;
 pub(crate) mod compare;
 pub(crate) mod export_first;
 pub(crate) mod import;
+pub(crate) mod kept_passwords;
 pub(crate) mod prune;
 pub(crate) mod tasks;
 

@@ -1,6 +1,6 @@
 //! Follows the client path before and after a change, to see who gains or loses access.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use serde_json::Value;
@@ -16,12 +16,13 @@ use crate::helm::manifest_diff::ChangeKind;
 use crate::kube::objects::Metadata;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::network_policy::Direction::Ingress;
+use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::live::applications::{Applications, Wanted};
 use crate::live::client_path::{Access, ClientPath, RenderedPath, RunningPod, Unreachable};
 use crate::live::rendered::RenderedRelease;
 use crate::live::state::Existence;
-use crate::profile::Release;
 use crate::profile::exposure::ExposedPort;
+use crate::profile::{Profile, Release};
 use crate::text::Text;
 use crate::text::plurals::named;
 use crate::text::printable::one_line;
@@ -42,7 +43,7 @@ pub(super) fn check(
 ) -> Result<AccessChange> {
     let (release, profile) = (change.release, &change.release.profile);
     let mut found = AccessChange::default();
-    found.warnings.extend(check_default_policy(context, change)?);
+    found.warnings.extend(check_default_policy(context, change, objects)?);
 
     // A profile without `expose` leaves the external Service alone.
     let old_ports = change.state.external.iter().flat_map(|service| &service.spec.ports);
@@ -176,8 +177,13 @@ fn find_cut_off(
 }
 
 /// Network policies are additive, so the built-in chart's default policy lets in the clients that
-/// another one keeps out. That's refused for an existing release, and a warning for a new one.
-fn check_default_policy(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Text>> {
+/// another one keeps out. That's refused, unless the release had those clients before it was
+/// deleted or lost.
+fn check_default_policy(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    objects: &[Value],
+) -> Result<Option<Text>> {
     let (Release { profile, target, .. }, state) = (change.release, change.state);
     let is_chosen = profile.restricts_clients()
         || chart::find_in(&profile.values, &["networkPolicy", "enabled"]).is_some();
@@ -190,10 +196,14 @@ fn check_default_policy(context: &Context, change: &ReleaseChange<'_>) -> Result
     }
 
     let path = &ClientPath::fetch_nearby(context, target);
-    let template = state.stateful_set_spec().map(|spec| spec.template.metadata.clone());
-    let pod = &Metadata { namespace: target.namespace.clone(), ..template.unwrap_or_default() };
+    let labels = match state.stateful_set_spec() {
+        Some(spec) => spec.template.metadata.labels.clone(),
+        None => future_labels(profile, objects, &change.release.names.stateful_set),
+    };
+    let pod = &Metadata { namespace: target.namespace.clone(), labels, ..Metadata::default() };
     let access = Access { path, pod, container: &Container::default() };
-    let reason = match ExposedPort::ALL.iter().find_map(|it| access.restricting(it.number())) {
+    let restricting = ExposedPort::ALL.iter().find_map(|it| access.restricting(it.number()));
+    let reason = match restricting {
         Some(policy) => format!("`NetworkPolicy/{}`", one_line(&policy.metadata.name)),
         None if path.failed.is_empty() => return Ok(None),
         None => "mqctl cannot check whether a NetworkPolicy".to_owned(),
@@ -202,12 +212,25 @@ fn check_default_policy(context: &Context, change: &ReleaseChange<'_>) -> Result
     let problem = format!(
         "{reason} restricts access to the brokers, but the chart's would allow all clients"
     );
-    if is_new {
+    if is_new && !(change.is_first_install() && restricting.is_some()) {
         return Ok(Some(
             format!("{problem}; to restrict them, set `values.networkPolicy.clients`").into(),
         ));
     }
-    let hint = Text::setting("values: {networkPolicy: {enabled: false}}")
-        .comment("in the profile; `true` allows all clients");
-    Err(Failure::before_changes(ErrorKind::Mismatch, problem).hint(hint).into())
+    let clients = Text::setting("values: {networkPolicy: {clients: [{podSelector: {}}]}}")
+        .comment("in the profile; allows the pods in this namespace");
+    let turn_off = Text::setting("values: {networkPolicy: {enabled: false}}").comment(
+        "if your own policies also let the brokers reach each other; `true` allows all clients",
+    );
+    Err(Failure::before_changes(ErrorKind::Mismatch, problem).hint(clients).hint(turn_off).into())
+}
+
+/// The labels that a new release's pods will have. The default chart isn't rendered in advance.
+fn future_labels(profile: &Profile, objects: &[Value], set: &str) -> BTreeMap<String, String> {
+    let rendered = rendered_stateful_set(objects, set);
+    let labels = rendered.map_or_else(
+        || profile.pod_labels(),
+        |set| set["spec"]["template"]["metadata"]["labels"].clone(),
+    );
+    serde_json::from_value(labels).unwrap_or_default()
 }

@@ -123,6 +123,11 @@ pub(super) fn drift_outside_preview<'a>(
     })
 }
 
+fn kept_source_ranges(change: &ReleaseChange<'_>) -> Option<String> {
+    let ranges = &change.state.external.as_ref()?.spec.load_balancer_source_ranges;
+    (!ranges.is_empty()).then(|| ranges.join(" and "))
+}
+
 /// Warnings about the profile, the version and any alarms.
 pub(super) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
     let profile = &change.release.profile;
@@ -133,7 +138,13 @@ pub(super) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
     let is_new = |path: &str| if path == "replicas" { is_resized } else { !is_reapplied(change) };
     let remaining = lint::remaining_warnings(&profile.warnings, change.forecast);
     for warning in remaining.filter(|warning| is_new(&warning.path)) {
-        warnings.push(format!("`{}`: {}", warning.path, warning.text).into());
+        let text = match kept_source_ranges(change) {
+            Some(kept) if warning.path == "expose.sourceRanges" => {
+                format!("not set, so the Service keeps {kept}; to allow everyone, list 0.0.0.0/0")
+            }
+            _ => warning.text.clone(),
+        };
+        warnings.push(format!("`{}`: {text}", warning.path).into());
     }
 
     if let Some(old_tag) = change.state.volume_image()

@@ -1,7 +1,7 @@
 //! The steps of an install or upgrade, grouped into named phases. Rebuilds and restores insert
 //! their own steps between them.
 
-use crate::engine::{Impact, Plan, Step};
+use crate::engine::{Caveat, Impact, Plan, Step};
 
 /// A planned installation or upgrade.
 pub struct DeployPlan {
@@ -52,6 +52,17 @@ impl Phases {
             .chain(&self.log_in)
             .chain(&self.configure)
             .chain(&self.compare)
+    }
+
+    /// Adds them to the first step that changes something.
+    pub(super) fn add_caveats(&mut self, caveats: Vec<Caveat>) {
+        let Self { create_secret, prepare, helm, boot, .. } = self;
+        let mut steps = create_secret.iter_mut().chain(prepare).chain(helm).chain(boot);
+        if let Some(step) = steps.find(|step| step.impact > Impact::ReadOnly) {
+            for caveat in caveats {
+                step.add_caveat(caveat);
+            }
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {

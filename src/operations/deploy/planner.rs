@@ -25,13 +25,14 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::{ChangeKind, ManifestDiff};
-use crate::live::journal::{DeployOptions, SavedData};
+use crate::live::journal::{DeployOptions, SavedData, history};
 use crate::live::preview::render;
 use crate::live::state::BrokerSet;
 use crate::operations::brokers::login::log_in_and_prefetch;
 use crate::operations::brokers::rollout::Rollout;
 use crate::operations::brokers::{guards, ordered_start, start, stuck_pods};
 use crate::operations::credentials::{certificate, store};
+use crate::operations::definitions::kept_passwords;
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::profile_file::about;
 use crate::operations::{expose, pending_release};
@@ -49,6 +50,10 @@ pub struct Additions<'a> {
     /// Imports the definitions if they couldn't be compared in advance.
     pub(super) late_import: Option<Step>,
     pub(super) omissions: read_back::Omissions,
+    /// The users whose password differs from the definitions file, and stays as it is.
+    pub(super) kept_passwords: Vec<String>,
+    /// Leaves the external Service as it is, whatever the profile says.
+    pub(super) skips_exposure: bool,
     pub(super) chart_secret: Option<Step>,
     /// Issues a new certificate.
     pub(super) certificate: Option<Step>,
@@ -72,7 +77,9 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
         scaling,
         pruning,
         late_import,
-        omissions,
+        mut omissions,
+        kept_passwords,
+        skips_exposure,
         chart_secret,
         mut certificate,
         fails_tls_login,
@@ -107,7 +114,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
 
     // The Service is created before the wait, so that the load balancer gets its address while the
     // brokers boot.
-    let expose_input = change.expose_input();
+    let expose_input = change.expose_input().filter(|_| !skips_exposure);
     phases.boot.extend(expose_input.as_ref().and_then(expose::planner::apply));
     if must_boot {
         phases.boot.extend(start_ordered_peers(change));
@@ -173,7 +180,11 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
         phases.configure.push(certificate::planner::log_in(&release.profile, secret, pods));
     }
     if !phases.is_empty() || change.drift.iter().any(Difference::fails_upgrade) {
+        omissions.conflicts.extend(kept_passwords::describe(&kept_passwords));
         phases.compare = Some(read_back::step(change, omissions));
+    }
+    if !change.finishes_step_first {
+        phases.configure.extend(kept_passwords::step(kept_passwords));
     }
 
     let mut outline = Plan { notes: notes::notes(change, runs_helm), ..outline(change, warnings) };
@@ -234,11 +245,14 @@ fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
 
     // The rows for an edit say more than a description of the whole release.
     let is_edit = state.release.is_present() && !profile_changes::of(change).is_empty();
-    let summary = if is_edit {
+    let mut summary = if is_edit {
         action.to_owned()
     } else {
         format!("{action}: {}", about(change.final_profile()))
     };
+    for user in users::with_new_password(change) {
+        summary += &format!("; change {}", history::password_for(user));
+    }
 
     Plan {
         summary,

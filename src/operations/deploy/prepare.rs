@@ -17,9 +17,10 @@ use super::revisions::Revisions;
 use super::steps::chart_secret;
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{distribution, recreate_statefulset, secret_values};
+use super::surroundings::Surroundings;
 use super::{
-    client_access, khepri_migration, preconditions, prerequisites, references, scaling,
-    upgrade_path, version_check,
+    client_access, khepri_migration, load_balancers, preconditions, prerequisites, references,
+    scaling, upgrade_path, version_check,
 };
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
@@ -43,7 +44,7 @@ use crate::live::observe::permissions::{
 use crate::live::observe::{StateQuery, require_can_change};
 use crate::live::preview::{chart_match, require_accepted};
 use crate::live::state::{BrokerSet, Existence, helm_records};
-use crate::live::{Live, config_edits, install_options};
+use crate::live::{Live, config_edits};
 use crate::operations::backup::{move_volumes, schedule};
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::certificate;
@@ -265,14 +266,14 @@ fn plan_request(
 
     // Fetch the definitions, and also the queues if the broker count is changing.
     let scaling = scaling::fetch_checked(context, request)?;
-    let PendingDefinitions { import, late_import, conflicts, pruning, warnings } =
+    let PendingDefinitions { import, late_import, conflicts, kept_passwords, pruning, warnings } =
         PendingDefinitions::fetch(context, request)?;
 
     // Render the next revision. Helm may fail because of objects that mqctl can adopt, so check for
     // those before reporting its error.
     let definitions = DefinitionsFile::readable(profile);
-    let (cluster_warnings, preview) = parallel::both(
-        || check_cluster(context, request),
+    let (surroundings, preview) = parallel::both(
+        || Surroundings::fetch(context, request),
         || ChangePreview::fetch(context, request, mode == Mode::Preview, definitions.as_ref()),
     );
     if let Some(plan) = prerequisites::adoption(context, request, &preview)? {
@@ -316,17 +317,28 @@ fn plan_request(
         drift: &find_drift(context, request, next, definitions),
     };
 
+    let surroundings = surroundings?;
+    let mut caveats = surroundings.caveats;
+    caveats.extend(load_balancers::check_address(request, &preview, surroundings.held_address)?);
+
     // Plan the features around the release, and then the change as a whole.
     let removes_brokers = scaling.is_some() && change.removes_brokers();
     let mut additions = plan_additions(context, &change, objects)?;
     additions.warnings.extend(warnings.iter().chain(&pruning.warnings).map(Text::from));
     additions.omissions.conflicts = conflicts;
-    let DeployPlan { mut outline, mut phases } =
-        planner::install(&change, Additions { scaling, pruning, late_import, ..additions })?;
+    if let Some(warning) = load_balancers::postponement(context, request) {
+        additions.skips_exposure = true;
+        additions.warnings.push(warning);
+    }
+    let DeployPlan { mut outline, mut phases } = planner::install(
+        &change,
+        Additions { scaling, pruning, late_import, kept_passwords, ..additions },
+    )?;
     let access = client_access::check(context, &change, objects)?;
     fallout.breakage.extend(access.breakage);
     phases.helm = phases.helm.map(|step| fallout.declare(step));
     outline.warnings.extend(fallout.warning);
+    phases.add_caveats(caveats);
 
     if phases.helm.is_none() {
         outline.warnings.extend(references::check(context, &change)?);
@@ -334,11 +346,16 @@ fn plan_request(
     outline.warnings.extend(access.warnings);
     outline.warnings.extend(check_open_users(context, &change, objects)?);
     outline.warnings.extend(release.rehearsal_warning());
-    outline.warnings.extend(cluster_warnings.into_iter().map(Text::from));
+    outline.warnings.extend(surroundings.warnings.into_iter().map(Text::from));
     outline.warnings.extend(check_namespace(context, request));
 
     let dead = dead_values::find(&context.tools, profile, &request.credentials.secrets);
     outline.warnings.extend(dead_values::warnings(profile, &dead).into_iter().map(Text::from));
+
+    // This may be a question, so it comes after everything that could refuse the change.
+    if let Some(plan) = load_balancers::decide(context, request, &preview, mode)? {
+        return Ok(PlannedChange::Prerequisite(Box::new(plan)));
+    }
 
     // Only the complete plan shows whether it needs a backup, and which permissions.
     if phases.impact().is_destructive() && phases.backup.is_none() {
@@ -353,23 +370,6 @@ fn plan_request(
         }
     }
     Ok(PlannedChange::Change(Box::new(DeployPlan { outline, phases })))
-}
-
-/// Warns about an old kubectl or Kubernetes, which may do for this change, and about a missing
-/// default StorageClass, since a volume may be provisioned by hand. The engine refuses an old Helm.
-fn check_cluster(context: &Context, request: &ChangeRequest<'_>) -> Vec<String> {
-    let Release { profile, target, .. } = request.release;
-    let needs_default_class = profile.storage.class.is_none()
-        && !profile.disables_persistence()
-        && request.state.stateful_set.is_none()
-        && request.state.claims.is_empty();
-    if !needs_default_class {
-        return install_options::version_problems(&context.tools, target);
-    }
-
-    let options = install_options::fetch_without_helm(&context.tools, target);
-    let missing_class = options.missing_class(None);
-    options.missing.into_iter().chain(missing_class).collect()
 }
 
 /// Warns if the namespace is missing and the user can't create it.
@@ -415,6 +415,9 @@ pub(crate) fn read_local_credentials(
     let local = credentials::local(context, profile)?;
 
     warn_unless_ignored(context, &local.file);
+    if let Some(inherited) = &local.inherited {
+        warn_unless_ignored(context, &inherited.file);
+    }
     for warning in unexpanded::in_secret_values(profile, &local.secrets.values) {
         output::print_warning(warning);
     }

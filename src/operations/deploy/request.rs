@@ -78,6 +78,8 @@ pub struct OptIns<'a> {
     /// The release still exists even though the state omits it, because a rebuild will delete it
     /// before installing.
     pub replaces_release: bool,
+    /// A restore or a rebuild brings back what the release had, so none of it is a new decision.
+    pub brings_back: bool,
     /// Delete definitions that aren't in the profile's definitions file.
     pub prune: bool,
     /// The image tags that the user chose for intermediate versions.
@@ -113,12 +115,15 @@ impl ChangeRequest<'_> {
 
     /// The input for the external Service, if the profile wants one.
     pub(super) fn expose_input(&self) -> Option<ExposeInput<'_>> {
-        Some(ExposeInput {
-            release: self.release,
-            state: self.state,
-            exposure: self.release.profile.expose.as_ref()?,
-            timeout: self.address_timeout,
-        })
+        let exposure = self.release.profile.expose.as_ref()?;
+        let input = ExposeInput::new(self.release, self.state, exposure);
+        Some(ExposeInput { timeout: self.address_timeout, ..input })
+    }
+
+    /// Whether nothing is left of an earlier installation in this namespace.
+    pub(super) fn is_first_install(&self) -> bool {
+        let state = self.state;
+        !self.opt_ins.brings_back && !state.has_existing_data() && !state.secret_annotations.exists
     }
 
     /// Whether mqctl's Secret contains every credential under every required key, and records the

@@ -2,6 +2,7 @@
 //! survives upgrading or deleting the release.
 
 use anyhow::Result;
+use serde_json::json;
 
 use super::external_address::AddressCheck;
 use crate::diagnosis::forecast::drift::exposure::{
@@ -26,7 +27,8 @@ use crate::text::{Text, mqctl, text};
 /// The release isn't installed, no broker is running, or someone else owns a Service with this name
 /// (exit code 78).
 pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
-    let ExposeInput { release, state, exposure, timeout } = *input;
+    let ExposeInput { release, state, timeout, .. } = *input;
+    let exposure = &input.effective();
     let profile = &release.profile;
     if state.stateful_set.is_none() {
         let message =
@@ -56,7 +58,11 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
     for (field, warning) in exposure.warnings() {
         warnings.push(format!("`{field}`: {warning}").into());
     }
-    if profile.expose.as_ref().is_some_and(|in_profile| in_profile != exposure) {
+    if profile
+        .expose
+        .as_ref()
+        .is_some_and(|in_profile| in_profile.or_ranges_of(exposure) != *exposure)
+    {
         warnings.push(Text::from(
             "the next install or upgrade will revert this to the `expose` settings in the profile",
         ));
@@ -125,9 +131,15 @@ pub(crate) fn apply(input: &ExposeInput<'_>) -> Option<Step> {
 
     // A server-side apply does not remove ports that another field manager has added.
     let mut live_ports = live.into_iter().flat_map(|live| &live.spec.ports);
-    if live_ports.any(|port| !is_exposed(&port.name, input.exposure)) {
+    if !input.keeps_other_ports && live_ports.any(|port| !is_exposed(&port.name, input.exposure)) {
         let ports = &manifest["spec"]["ports"];
         step = step.run(kubectl::set_ports(target, &names.external_service, ports));
+    }
+
+    // The same goes for annotations.
+    for key in input.removed_annotations {
+        let patch = json!({"metadata": {"annotations": {key: null}}});
+        step = step.run(kubectl::patch_service(target, &names.external_service, &patch));
     }
     Some(step)
 }
@@ -193,20 +205,19 @@ fn describe(exposure: &Exposure) -> String {
 mod tests {
     use std::path::Path;
 
-    use serde_json::{Value, json};
+    use serde_json::Value;
 
     use super::*;
-    use crate::diagnosis::forecast::drift::exposure::LIMIT;
     use crate::kube::objects;
     use crate::kube::target::Target;
     use crate::live::state::BrokerSet;
     use crate::profile;
 
     const SETTINGS: [&str; 4] = [
-        "{}",
+        "{sourceRanges: [0.0.0.0/0]}",
         "{type: NodePort}",
         "{ip: 192.168.1.39, sourceRanges: [192.168.0.0/16, 10.0.0.0/8]}",
-        "{ports: [amqps], annotations: {a: b}}",
+        "{ports: [amqps], annotations: {a: b}, sourceRanges: [0.0.0.0/0]}",
     ];
 
     /// The plan for a profile with this `expose` section. `live` is the existing external Service.
@@ -224,7 +235,7 @@ mod tests {
 
         let release = Release::new(profile, target);
         let exposure = release.profile.expose.as_ref().unwrap();
-        super::expose(&ExposeInput { release: &release, state: &state, exposure, timeout: LIMIT })
+        super::expose(&ExposeInput::new(&release, &state, exposure))
     }
 
     /// The Service as the API server would return it after the plan, with an address.

@@ -14,6 +14,9 @@ use crate::rabbitmq::{Detail, StatusQuery};
 use crate::system::secret::SecretStore;
 use crate::text::{Text, mqctl, text};
 
+pub(crate) const AMBIGUOUS: &str =
+    "the profile sets `tls`, so `expose` has to say which ports a new Service opens";
+
 /// A network policy only gets a warning, because the network plugin may not enforce it.
 ///
 /// # Errors

@@ -11,7 +11,7 @@ use super::transfer::{ClusterEndpoint, StartShovels, TransferCheck, TransferStag
 use crate::chart;
 use crate::definitions::harm::{CutOff, Harm};
 use crate::definitions::queue_types::QueueTypes;
-use crate::definitions::{DefinitionsFile, ImportPurpose};
+use crate::definitions::{DefinitionsFile, ImportPurpose, OtherPasswords};
 use crate::diagnosis::finding::Fix;
 use crate::engine::{Action, AdditionalLease, Impact, LeaseRequest, Plan, PlanNotes, Step, Verb};
 use crate::kube::target::{Origin, Target};
@@ -200,6 +200,7 @@ fn import_definitions(input: &MigrationInput<'_>) -> Option<Step> {
         purpose: input.purpose,
         only: None,
         queue_types: input.queues.types,
+        other_passwords: OtherPasswords::Restore,
     };
     let subject = if missing.is_empty() {
         "users, queues, policies and bindings".to_owned()
@@ -504,6 +505,7 @@ pub(crate) fn move_links(
         purpose: ImportPurpose::Links,
         only: None,
         queue_types: QueueTypes::AsExported,
+        other_passwords: OtherPasswords::Restore,
     };
     Step::changes(Verb::START, "the shovels and federation upstreams", format!("in {}", new.name))
         .action(SaveDefinitions::new(&old.target, &old.pod, backup))

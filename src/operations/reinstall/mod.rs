@@ -59,7 +59,7 @@ pub(crate) fn plan_installation(
         report.existing.clear();
     }
 
-    let opt_ins = OptIns { replaces_release, ..OptIns::default() };
+    let opt_ins = OptIns { replaces_release, brings_back: true, ..OptIns::default() };
     let install = Mode::Apply(DeployCommand::Install);
     match prepare::plan_change(
         context,

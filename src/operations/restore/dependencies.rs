@@ -68,11 +68,7 @@ impl Dependencies {
         });
         let mut dependencies = Self { release, attachments, warnings };
 
-        let profile = &original.profile;
-        let local = secrets_file::read_file(&secrets_file::secrets_file_path(
-            &profile.path,
-            &profile.name,
-        ))?;
+        let (local, _) = original.profile.secrets_files().read()?;
         let unavailable = dependencies.select_objects(context, rendered.objects(), &local)?;
         dependencies.require_complete(context, state, rendered.objects(), &local, &unavailable)?;
         Ok(dependencies)

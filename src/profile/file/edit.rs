@@ -62,6 +62,11 @@ fn new_field(
     let siblings =
         parent.iter().fold(&document.value, |mapping, key| &mapping[*key]).as_object()?;
     let place_of = |key: &str| document.key_place(&[parent, &[key]].concat());
+    if siblings.is_empty() {
+        let start = offset(text, document.place(parent)?)?;
+        return Some((start + "{".len(), format!("{}: {}", yaml::scalar(key), yaml::flow(&value))));
+    }
+
     let next = match parent {
         [] if siblings.contains_key("namespace") => place_of("namespace")?,
         _ => siblings.keys().filter_map(|key| place_of(key)).min()?,
@@ -135,6 +140,12 @@ mod tests {
             assert_eq!(with_field(text, &["replicas"], 5.into()).as_deref(), Some(expected));
         }
         assert_eq!(with_field("replicas: 3\n- namespace\n", &["replicas"], 5.into()), None);
+    }
+
+    #[test]
+    fn fills_an_empty_section() {
+        let edited = with_field("expose: {} # LAN\n", &["expose", "ports"], json!(["amqp"]));
+        assert_eq!(edited.as_deref(), Some("expose: {ports: [amqp]} # LAN\n"));
     }
 
     #[test]

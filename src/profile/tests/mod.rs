@@ -64,6 +64,7 @@ fn two_lines_are_a_valid_profile() {
         profile,
         Profile {
             rehearsal_of: None,
+            other_namespace: None,
             restored: RestoredObjects::default(),
             discovered: None,
             text: ProfileText::default(),

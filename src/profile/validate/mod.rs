@@ -129,6 +129,7 @@ pub(super) fn check(
         warnings: Vec::new(),
         discovered: None,
         rehearsal_of: None,
+        other_namespace: None,
         restored: RestoredObjects::default(),
     };
     profile.warnings = warnings(file, &profile);

@@ -46,18 +46,44 @@ replacements(Bytes) ->
 
 %% Fails with RabbitMQ's own reason.
 -spec import(map()) -> ok.
-import(#{<<"definitions">> := Definitions, <<"administrator">> := Administrator}) ->
+import(#{<<"definitions">> := Definitions, <<"administrator">> := Administrator} = Input) ->
     require_running(),
     New = [ Name
             || #{<<"name">> := Name} <- maps:get(<<"vhosts">>, Definitions, []),
                not rabbit_vhost:exists(Name) ],
-    Result = try_import(Definitions),
+    Result = try_import(with_current_passwords(Definitions, maps:get(<<"keepsPasswords">>, Input))),
 
     %% A failed import may have created them too, and the next attempt won't see them as new.
     mqctl_users:admit(Administrator, lists:filter(fun rabbit_vhost:exists/1, New)),
     case Result of
         ok -> ok;
         {error, Reason} -> mqctl_errors:fail("~ts", [reason_text(Reason)])
+    end.
+
+
+%% RabbitMQ clears the password of an existing user that is imported without one. So a user that
+%% keeps its password, or has none in the file, is imported with its current hash.
+with_current_passwords(#{<<"users">> := Users} = Definitions, KeepsAll) ->
+    Definitions#{<<"users">> := [ with_current_password(User, KeepsAll) || User <- Users ]};
+with_current_passwords(Definitions, _KeepsAll) ->
+    Definitions.
+
+
+with_current_password(#{<<"name">> := Name} = User, KeepsAll) ->
+    Fields = [<<"password">>, <<"password_hash">>],
+    IsSet = fun(Field) -> not lists:member(maps:get(Field, User, null), [null, <<>>]) end,
+    Keeps = KeepsAll orelse not lists:any(IsSet, Fields),
+    case rabbit_auth_backend_internal:lookup_user(Name) of
+        {ok, Existing} when Keeps ->
+            Hash = base64:encode(internal_user:get_password_hash(Existing)),
+            Algorithm = rabbit_auth_backend_internal:hashing_module_for_user(Existing),
+            Rest = maps:without(Fields, User),
+            Rest#{
+              <<"password_hash">> => Hash,
+              <<"hashing_algorithm">> => atom_to_binary(Algorithm, utf8)
+             };
+        _ ->
+            User
     end.
 
 
@@ -92,7 +118,7 @@ find_refused(#{<<"definitions">> := Definitions}) ->
              <<"parameters">>,
              <<"queues">>,
              <<"bindings">>],
-    find_refused(Kinds, Definitions, maps:without(Kinds, Definitions)).
+    find_refused(Kinds, with_current_passwords(Definitions, true), maps:without(Kinds, Definitions)).
 
 
 find_refused([], _Definitions, _Header) ->

@@ -27,8 +27,14 @@ pub(super) fn tests() -> Vec<Test> {
 fn protocols() {
     let mut world = World::new("protocols", Helm::Four, KHEPRI, 3);
     world.set_field("/plugins", json!(["rabbitmq_stream"]));
-    world.set_field("/values/service", json!({"type": "LoadBalancer"}));
-    world.set_field("/values/stream", json!({"brokers": [{}, {}, {}]}));
+    world.set_field(
+        "/values/service",
+        json!({"type": "LoadBalancer", "spec": {"loadBalancerSourceRanges": ["0.0.0.0/0"]}}),
+    );
+    world.set_field(
+        "/values/stream",
+        json!({"brokers": [{}, {}, {}], "sourceRanges": ["0.0.0.0/0"]}),
+    );
     world.install();
     let credentials = world.credentials();
     assert_eq!(declare_untyped(&world, credentials.password()), "classic");

@@ -31,7 +31,7 @@ fn new_world(tag: &str) -> World {
     );
     world.set_field("/values/service", json!({"ipFamilyPolicy": "PreferDualStack"}));
     world.set_field("/tls", json!({"generate": true, "betweenNodes": true}));
-    world.set_field("/expose", json!({"type": "LoadBalancer"}));
+    world.set_field("/expose", json!({"ports": ["amqp"], "sourceRanges": ["0.0.0.0/0", "::/0"]}));
     world
 }
 

@@ -22,7 +22,7 @@ fn edited() {
     for (name, helm) in [("mutated-3", Helm::Three), ("mutated-4", Helm::Four)] {
         let mut world = World::new(name, helm, MNESIA, 1);
         let _policies = Policies::apply(&world.namespace);
-        world.set_field("/expose", json!({"type": "NodePort"}));
+        world.set_field("/expose", json!({"type": "NodePort", "ports": ["amqp"]}));
         let password = with_messages(&world);
 
         assert_no_drift(&world);

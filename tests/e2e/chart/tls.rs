@@ -41,7 +41,13 @@ fn generated(world: &mut World) {
     assert_clients_work(world, &PROTOCOLS);
     assert_only_tls(world);
     assert!(world.mqctl(&UPGRADE).expect(0).stdout.contains("nothing to change"));
-    assert!(world.mqctl(&["expose", NAME, "--yes"]).expect(0).stdout.contains("amqps://"));
+    assert!(
+        world
+            .mqctl(&["expose", NAME, "--source-range", "0.0.0.0/0", "--yes"])
+            .expect(0)
+            .stdout
+            .contains("amqps://")
+    );
     assert_eq!(findings(world), [""; 0]);
 
     let (before, pods) = (certificates(world), world.namespace.pods());

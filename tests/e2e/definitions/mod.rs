@@ -2,9 +2,10 @@
 
 mod consent;
 pub(crate) mod import_export;
+mod passwords;
 
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [import_export::tests(), consent::tests()].into_iter().flatten().collect()
+    [import_export::tests(), consent::tests(), passwords::tests()].into_iter().flatten().collect()
 }

@@ -152,8 +152,26 @@ fn load_balancer(world: &mut World) {
         "{:#}",
         service(world)
     );
+    a_second_run_keeps_the_rest(world, &address);
+
     // No load balancer can assign this address.
     let refused =
         world.mqctl(&["expose", NAME, "--ip", "192.0.2.77", "--yes", "--timeout", "2s"]).expect(78);
     refused.assert_stderr(&[&format!("was assigned {address} instead of 192.0.2.77")]);
+}
+
+/// Who owns a field decides whether an apply removes it, so some are set by hand.
+fn a_second_run_keeps_the_rest(world: &World, address: &str) {
+    let expose = |flags: &[&str]| world.mqctl(&[&["expose", NAME, "--yes"], flags].concat());
+    let annotation = |key: &str| service(world)["metadata"]["annotations"][key].take();
+    expose(&["--annotation", "e2e/internal=true", "--source-range", "10.1.0.0/16"]).expect(0);
+    world.namespace.kubectl(&["annotate", "service", SERVICE, "e2e/by-hand=true"]);
+
+    expose(&["--port", "amqp,management"]).expect(0);
+    assert_eq!(service(world)["spec"]["loadBalancerSourceRanges"], json!(["10.1.0.0/16"]));
+    assert_eq!([annotation("e2e/internal"), annotation("e2e/by-hand")], ["true", "true"]);
+
+    expose(&["--annotation", "e2e/internal-", "--annotation", "e2e/by-hand-"]).expect(0);
+    assert_eq!([annotation("e2e/internal"), annotation("e2e/by-hand")], [Value::Null, Value::Null]);
+    assert_eq!(service(world)["status"]["loadBalancer"]["ingress"][0]["ip"], address);
 }

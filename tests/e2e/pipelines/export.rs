@@ -46,7 +46,7 @@ fn manifests(world: &mut World) {
     std::fs::write(world.work().join("profiles/definitions.json"), definitions.to_string())
         .unwrap();
     world.set_field("/definitions", json!("./definitions.json"));
-    world.set_field("/expose", json!({"type": "NodePort"}));
+    world.set_field("/expose", json!({"type": "NodePort", "ports": ["amqp"]}));
     world.set_field("/tls", json!({"generate": true}));
     export(world, "manifests", &[]);
     world.assert_nothing_changed();

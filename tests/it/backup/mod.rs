@@ -18,6 +18,7 @@ use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
 
 mod attachments;
+mod git;
 mod health;
 mod images;
 mod interruptions;

@@ -116,7 +116,7 @@ fn later_commands_keep_the_rehearsal_isolated_until_it_is_promoted() {
     }
     let status = run(&["status"]);
     assert!(!status.stdout.contains("drift"), "{status}");
-    let expose = run(&["expose", "--dry-run"]).assert_exit(0);
+    let expose = run(&["expose", "--source-range=10.0.0.0/8", "--dry-run"]).assert_exit(0);
     assert!(!expose.stdout.contains("192.0.2.1"), "{expose}");
 
     // Even then, no hint suggests taking the binding from production.

@@ -154,8 +154,10 @@ fn default_policy_does_not_cancel_an_existing_one() {
 }
 
 #[test]
-fn install_warns_if_it_opens_a_closed_namespace() {
-    for (spec, warns) in [
+fn first_install_does_not_open_a_closed_namespace() {
+    let selector = json!({"matchLabels": {"app.kubernetes.io/instance": "prodmq"}});
+    for (spec, is_closed) in [
+        (json!({"podSelector": selector, "policyTypes": ["Ingress"]}), true),
         (json!({"podSelector": {}, "policyTypes": ["Ingress"]}), true),
         (json!({"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{}]}), false),
         (json!({"podSelector": {}, "policyTypes": ["Egress"]}), false),
@@ -177,12 +179,29 @@ fn install_warns_if_it_opens_a_closed_namespace() {
             &json!({"kind": "List", "items": [policy]}).to_string(),
             "",
         );
-        let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
+        let install = ["install", "prodmq", "--yes"];
+        let run = world.run(&install).assert_exit(if is_closed { 78 } else { 0 });
         assert_eq!(
-            run.stdout.contains("warning: `NetworkPolicy/deny` restricts access"),
-            warns,
+            run.stderr.contains("`NetworkPolicy/deny` restricts access"),
+            is_closed,
             "{run}"
         );
+        if !is_closed {
+            continue;
+        }
+        run.assert_unchanged();
+
+        for hint in ["clients", "enabled"] {
+            world.profile("prodmq", &format!("{PROFILE}{}\n", run.hint_with(hint)));
+            world.run(&["plan", "prodmq"]).assert_exit(0);
+        }
+
+        // A reinstall comes back with the clients that it had.
+        world.run(&install).assert_exit(0);
+        world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+        world.profile("prodmq", PROFILE);
+        let again = world.run(&install).assert_exit(0);
+        assert!(again.stderr.contains("warning: `NetworkPolicy/deny` restricts access"), "{again}");
     }
 }
 

@@ -52,7 +52,7 @@ fn says_what_the_export_lacks() {
     world.profile(
         "prodmq",
         &format!(
-            "{PROFILE}tls: {{generate: true}}\nexpose: {{}}\ndefinitions: ./d.json\n{users}\n"
+            "{PROFILE}tls: {{generate: true}}\nexpose: {{type: NodePort, ports: [amqp]}}\ndefinitions: ./d.json\n{users}\n"
         ),
     );
     world.write(

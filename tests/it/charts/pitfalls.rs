@@ -271,7 +271,7 @@ fn opens_only_client_ports() {
             ["--wait", "--atomic", "--rollback-on-failure"].iter().any(|flag| has(call, flag))
         };
         assert!(!run.calls.iter().any(waits), "{run}");
-        saying(&world, "expose: {type: LoadBalancer, ports: [amqp]}");
+        saying(&world, "expose: {type: LoadBalancer, ports: [amqp], ip: 192.168.1.39}");
         let run = world.run(&["install", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0);
         let plan = run.json().to_string();
         assert!(plan.contains("Service prodmq-external"), "{plan}");

@@ -103,6 +103,7 @@ fn lists_all_codes() {
     LEAK                 an application is leaking connections or channels
     CHURN                an application opens a connection or channel per message
     LOGIN-REFUSED        an application can't log in
+    OLD-PASSWORD         an application has a password that was rotated
     LINK-DOWN            a shovel or federation link is down
     BACKUP               the last backup failed or is out of date
     BROKER-WARNING       a running broker logged a known problem
@@ -125,6 +126,7 @@ fn lists_all_codes() {
     TERMINATING          a deletion is stuck, or is about to remove a volume
     CONF-NOT-ROLLED      pods haven't picked up the latest change
     DIST-OPEN            the brokers' internal ports are exposed outside the cluster
+    OPEN-PLAINTEXT       an unencrypted port is open to every network
     CERTIFICATE          the TLS certificate is missing, expiring or invalid
     GENERATED            the chart regenerates certificates or passwords every time
     GITOPS               Argo CD or Flux would undo the steps
@@ -370,6 +372,8 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Leak
         | ErrorCode::Churn
         | ErrorCode::LoginRefused
+        | ErrorCode::OldPassword
+        | ErrorCode::OpenPlaintext
         | ErrorCode::LinkDown
         | ErrorCode::Backup
         | ErrorCode::Partition

@@ -41,10 +41,11 @@ fn answering_yes_installs() {
 #[test]
 fn expose_shows_opened_ports_before_asking() {
     let world = World::installed();
-    let mut session = at_terminal(&world, &["expose", "prodmq"]);
+    let mut session = at_terminal(&world, &["expose", "prodmq", "--ip", "192.168.1.39"]);
     let before = session.exp_string("Continue?").unwrap();
     assert!(
-        before.contains("LoadBalancer, amqp") && before.contains("warning: `sourceRanges`"),
+        before.contains("LoadBalancer 192.168.1.39, amqp")
+            && before.contains("warning: `sourceRanges`"),
         "{before}"
     );
     session.send_line("n").unwrap();

@@ -254,7 +254,13 @@ fn tls_between_brokers_needs_a_full_shutdown() {
 #[test]
 fn expose_follows_closed_plain_listeners() {
     let world = with_tls(World::installed(), "generate: true, plainListeners: false");
-    assert!(world.run(&["expose", "prodmq", "--dry-run"]).assert_exit(0).stdout.contains("amqps"));
+    assert!(
+        world
+            .run(&["expose", "prodmq", "--type", "NodePort", "--dry-run"])
+            .assert_exit(0)
+            .stdout
+            .contains("amqps")
+    );
     let run = world.run(&["expose", "prodmq", "--port", "web-mqtt"]).assert_exit(78);
     assert!(run.stderr.contains("expose `web-mqtt-tls` instead"), "{run}");
 }

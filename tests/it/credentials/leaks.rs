@@ -14,7 +14,7 @@ const LIFE: [&[&str]; 10] = [
     &["install", "prodmq"],
     &["status", "prodmq"],
     &["credentials", "show", "prodmq"],
-    &["expose", "prodmq", "--yes", "--timeout", "1s"],
+    &["expose", "prodmq", "--source-range", "10.0.0.0/8", "--yes", "--timeout", "1s"],
     &["expose", "prodmq", "--remove", "--yes"],
     &["delete", "prodmq", "--yes"],
     &["delete", "prodmq", "--purge", "--confirm", "prodmq"],

@@ -10,6 +10,8 @@ mod copies;
 mod leaks;
 mod linked_file;
 mod manual_password;
+mod old_passwords;
+mod other_namespace;
 mod retired;
 mod rotate;
 mod rotate_login_probes;

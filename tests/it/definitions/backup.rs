@@ -312,7 +312,7 @@ fn import_compares_a_plain_password_with_the_hash() {
         plan_import(&existing, &with_user("password", "first-Zq8")).contains("nothing to import")
     );
     let plan = plan_import(&existing, &with_user("password", "second-Zq8"));
-    assert!(plan.contains("~ user `shop`") && !plan.contains("Zq8"), "{plan}");
+    assert!(plan.contains("Keep the password of `shop`") && !plan.contains("Zq8"), "{plan}");
 }
 
 /// Returns brokers that are missing the queues at first, and have them afterward.

@@ -5,6 +5,7 @@ mod changed;
 mod diff;
 mod disconnects;
 mod invalid;
+mod passwords;
 mod sync;
 
 use insta::assert_snapshot;

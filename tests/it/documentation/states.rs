@@ -32,6 +32,11 @@ pub fn given(state: &str) -> World {
     match state {
         "an empty directory" => connectable(tour::world(), "chart"),
         "a profile" => ready_to_install(),
+        "a profile for previews" => {
+            let world = ready_to_install();
+            world.profile("preview", "format: 1\nnamespace: mq-preview\nrelease: prodmq\n");
+            world
+        }
         "a running release" => reachable_release(),
         "a release with queues" => with_messages(World::installed()),
         "fewer brokers in the profile" => wanting_brokers(1),

@@ -52,7 +52,7 @@ fn no_command_runs_its_plan_on_a_release_that_was_scaled() {
         &["delete", "prodmq", "--purge"],
         &["stop", "prodmq"],
         &["restart", "prodmq"],
-        &["expose", "prodmq"],
+        &["expose", "prodmq", "--source-range", "10.0.0.0/8"],
         &["rebuild", "prodmq"],
         &["credentials", "rotate", "prodmq"],
         &["credentials", "rotate", "prodmq", "--cookie"],

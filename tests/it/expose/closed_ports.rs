@@ -11,7 +11,8 @@ use crate::harness::world::World;
 
 #[test]
 fn the_command_goes_by_what_the_broker_reports() {
-    const EXPOSE: [&str; 5] = ["expose", "prodmq", "--port", "mqtt", "--dry-run"];
+    const EXPOSE: [&str; 7] =
+        ["expose", "prodmq", "--port", "mqtt", "--source-range", "10.0.0.0/8", "--dry-run"];
 
     let world = World::installed();
     let mut status = objects::broker_status("prodmq-0");
@@ -57,7 +58,9 @@ fn warns_if_a_policy_keeps_external_clients_out() {
         let policy = json!({"kind": "NetworkPolicy", "metadata": metadata, "spec": spec});
         world.object("networkpolicy.prodmq", &policy);
 
-        let run = world.run(&["expose", "prodmq", "--dry-run"]).assert_exit(0);
+        let run = world
+            .run(&["expose", "prodmq", "--source-range", "10.0.0.0/8", "--dry-run"])
+            .assert_exit(0);
         let fix = "values: {networkPolicy: {publicPorts: [5672]}}";
         assert_eq!(run.output().contains(fix), warns, "{run}");
     }
@@ -80,7 +83,7 @@ fn the_field_is_refused_until_the_hint_is_followed() {
         ("amqps", "tls: {generate: true}"),
     ] {
         for command in [["plan", "prodmq", "--offline"], ["install", "prodmq", "--dry-run"]] {
-            let expose = format!("{{ports: [{port}]}}");
+            let expose = format!("{{ports: [{port}], sourceRanges: [10.0.0.0/8]}}");
             let run = with_expose(rendering(""), &expose).run(&command).assert_exit(65);
             assert!(run.stderr.contains("nothing listens") && run.stderr.contains(fix), "{run}");
 

@@ -1,7 +1,9 @@
 //! `mqctl expose` and the `expose` field: the Service, its address and a test connection.
 
 mod closed_ports;
+mod networks;
 mod other_commands;
+mod second_run;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -9,6 +11,9 @@ use serde_json::{Value, json};
 use crate::fixtures::network::{LOAD_BALANCER_IP, listen_on_node_port, with_pods_on_localhost};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::world::{PROFILE, World};
+
+const EXPOSE: [&str; 7] =
+    ["expose", "prodmq", "--source-range", "10.0.0.0/8", "--yes", "--timeout", "1s"];
 
 /// Replaces a port that differs between runs.
 fn without(port: u16, text: &str) -> String {
@@ -220,15 +225,14 @@ fn warns_if_the_load_balancer_does_not_answer() {
 #[test]
 fn explains_a_missing_external_address() {
     let world = World::installed();
-    let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
-    assert_snapshot!(run.output(), @r"
-    $ mqctl expose prodmq --yes --timeout 1s   [exit 75]
-    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
+    let run = world.run(&EXPOSE).assert_exit(75);
+    assert_snapshot!(run.output(), @"
+    $ mqctl expose prodmq --source-range 10.0.0.0/8 --yes --timeout 1s   [exit 75]
+    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp, from 10.0.0.0/8
 
       +  Create Service prodmq-external
            The profile doesn't set `expose`, so install and upgrade will leave this Service alone
 
-    warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
     warning: `ports`: passwords and messages are sent unencrypted over amqp
 
        0.0s Created Service prodmq-external
@@ -251,11 +255,10 @@ fn explains_a_missing_external_address() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl expose prodmq --timeout 1s   [exit 75]
-    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
+    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp, from 10.0.0.0/8
 
       ·  Wait for the external address  up to 1s, then tests a connection
 
-    warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
     warning: `ports`: passwords and messages are sent unencrypted over amqp
 
     error: failed while waiting for the external address: `prodmq-external` has no address after 1s: error syncing load balancer: quota exceeded
@@ -282,21 +285,20 @@ fn live(world: &World) -> Value {
 fn plan_lists_manual_changes_of_the_service() {
     let world = World::installed();
     world.write("balancer", LOAD_BALANCER_IP);
-    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
+    world.run(&EXPOSE).assert_exit(0);
     let mut service = live(&world);
     let foreign = json!({"name": "management", "port": 15672, "targetPort": 15672});
     service["spec"]["ports"].as_array_mut().unwrap().push(foreign);
-    service["spec"]["loadBalancerSourceRanges"] = json!(["10.0.0.0/8"]);
+    service["spec"]["loadBalancerSourceRanges"] = json!(["10.1.0.0/16"]);
     world.object("service.prodmq-external", &service);
     let run = world.run(&["expose", "prodmq", "--port", "amqp", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.stdout, @r"
-    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
+    assert_snapshot!(run.stdout, @"
+    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp, from 10.1.0.0/16
 
-      ~  Update Service prodmq-external  ports amqp instead of amqp and management; source ranges none instead of 10.0.0.0/8
+      ~  Update Service prodmq-external  ports amqp instead of amqp and management
            The profile doesn't set `expose`, so install and upgrade will leave this Service alone
 
-    warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
     warning: `ports`: passwords and messages are sent unencrypted over amqp
     ");
     let run = world
@@ -342,7 +344,7 @@ fn prints_the_report_as_json() {
           "kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name",
           "kubectl --context test --namespace rabbitmq patch service prodmq-external --field-manager mqctl --type merge --patch '{\"spec\":{\"ports\":[{\"name\":\"management\",\"port\":15672,\"protocol\":\"TCP\",\"targetPort\":15672}]}}'"
         ],
-        "detail": "type LoadBalancer instead of NodePort; ports management instead of amqp",
+        "detail": "ports management instead of amqp",
         "impact": "changes",
         "step": 1,
         "title": "Update Service prodmq-external"

@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
-use crate::expose::live;
+use crate::expose::{EXPOSE, live};
 use crate::fixtures::network::{LOAD_BALANCER_IP, with_expose};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
@@ -13,7 +13,7 @@ use crate::harness::world::World;
 fn removes_the_service_without_a_release() {
     let world = World::installed();
     world.write("balancer", LOAD_BALANCER_IP);
-    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
+    world.run(&EXPOSE).assert_exit(0);
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     let run = world.run(&["expose", "prodmq", "--remove", "--yes"]).assert_exit(0);
     assert_snapshot!(abbreviate(&run), @"
@@ -44,7 +44,7 @@ fn removes_the_service_without_a_release() {
 fn a_reinstall_does_not_suggest_exposing_again() {
     let world = World::installed();
     world.write("balancer", LOAD_BALANCER_IP);
-    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
+    world.run(&EXPOSE).assert_exit(0);
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
@@ -123,7 +123,7 @@ fn install_creates_the_service_of_the_profile() {
 fn delete_keeps_the_service_and_purge_removes_it() {
     let world = World::installed();
     world.write("balancer", LOAD_BALANCER_IP);
-    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
+    world.run(&EXPOSE).assert_exit(0);
     let before = live(&world);
     let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     assert_snapshot!(run.stdout, @"
@@ -159,7 +159,6 @@ fn delete_keeps_the_service_and_purge_removes_it() {
 
 #[test]
 fn resumes_after_a_kill_at_any_change() {
-    let expose = ["expose", "prodmq", "--yes", "--timeout", "1s"];
     let remove = ["expose", "prodmq", "--remove", "--yes"];
     let closed = || {
         let world = World::installed();
@@ -168,11 +167,11 @@ fn resumes_after_a_kill_at_any_change() {
     };
     let exposed = || {
         let world = closed();
-        world.run(&expose).assert_exit(0);
+        world.run(&EXPOSE).assert_exit(0);
         world
     };
 
-    World::after_each_kill(closed, &expose, |world| world.assert_completes(&expose));
+    World::after_each_kill(closed, &EXPOSE, |world| world.assert_completes(&EXPOSE));
     World::after_each_kill(exposed, &remove, |world| world.assert_completes(&remove));
 }
 
@@ -181,7 +180,7 @@ fn rejected_requests_change_nothing() {
     let foreign = objects::named("Service", "prodmq-external");
     let world = World::installed();
     world.object("service.prodmq-external", &foreign);
-    let run = world.run(&["expose", "prodmq", "--yes"]).assert_exit(78);
+    let run = world.run(&EXPOSE).assert_exit(78);
     run.assert_unchanged();
     let refusal = "`service/prodmq-external` already exists, and mqctl didn't create it";
     assert!(run.stderr.contains(refusal), "{run}");
@@ -209,14 +208,13 @@ fn explains_each_rejection() {
     error: `prodmq` is not installed, so there is nothing to expose; nothing was changed
     hint: mqctl install prodmq
     ");
-    assert_snapshot!(refused(World::installed(), &[], 64), @r"
-    $ mqctl expose prodmq   [exit 64]
-    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp
+    assert_snapshot!(refused(World::installed(), &["--source-range", "10.0.0.0/8"], 64), @"
+    $ mqctl expose prodmq --source-range 10.0.0.0/8   [exit 64]
+    test / rabbitmq / prodmq     Expose as LoadBalancer, amqp, from 10.0.0.0/8
 
       +  Create Service prodmq-external
            The profile doesn't set `expose`, so install and upgrade will leave this Service alone
 
-    warning: `sourceRanges`: not set, so anyone who can reach the load balancer can try to log in
     warning: `ports`: passwords and messages are sent unencrypted over amqp
 
     error: `expose` needs confirmation, but mqctl is not running interactively; nothing was changed
@@ -226,12 +224,7 @@ fn explains_each_rejection() {
     assert_snapshot!(refused(World::installed(), &["--type", "NodePort", "--ip", "10.0.0.1"], 64), @"
     $ mqctl expose prodmq --type NodePort --ip 10.0.0.1   [exit 64]
     error: `ip` requires type LoadBalancer, not NodePort; nothing was changed
-    hint: remove `ip` from the flags and from `expose` in the profile
-    ");
-    assert_snapshot!(refused(with_expose(World::installed(), "{sourceRanges: [10.0.0.0/8]}"), &["--type", "NodePort"], 64), @"
-    $ mqctl expose prodmq --type NodePort   [exit 64]
-    error: `sourceRanges` requires type LoadBalancer, not NodePort; nothing was changed
-    hint: remove `sourceRanges` from the flags and from `expose` in the profile
+    hint: remove that flag, or pass --type LoadBalancer
     ");
     assert_snapshot!(refused(World::installed(), &["--port", "ampq"], 64), @"
     $ mqctl expose prodmq --port ampq   [exit 64]
@@ -246,8 +239,8 @@ fn explains_each_rejection() {
     let world = World::installed();
     let denied = r#"{"spec":{"resourceAttributes":{"verb":"patch","resource":"services"}},"status":{"allowed":false}}"#;
     world.respond("kubectl * create *", 0, denied, "");
-    assert_snapshot!(refused(world, &["--yes"], 77), @"
-    $ mqctl expose prodmq --yes   [exit 77]
+    assert_snapshot!(refused(world, &["--type", "NodePort", "--yes"], 77), @"
+    $ mqctl expose prodmq --type NodePort --yes   [exit 77]
     error: missing permissions in namespace `rabbitmq`: patch services; nothing was changed
     hint: kubectl --context test --namespace rabbitmq auth can-i --list
     see: mqctl explain RIGHTS

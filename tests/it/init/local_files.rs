@@ -4,27 +4,15 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
+use crate::fixtures::git::in_git_repository;
 use crate::fixtures::releases::before_init;
 use crate::harness::objects::PASSWORD;
 use crate::harness::world::{PROFILE, World};
 
 const INIT: [&str; 3] = ["init", "prodmq", "--yes"];
 
-/// Uses the real Git.
 fn in_repository() -> World {
-    let world = before_init();
-    let path = Command::new("sh").args(["-c", "command -v git"]).output().unwrap().stdout;
-    let git = String::from_utf8(path).unwrap();
-    symlink(git.trim(), world.path("bin/git")).unwrap();
-
-    assert!(
-        Command::new("git")
-            .args(["init", "-q"])
-            .arg(world.path("work"))
-            .status()
-            .unwrap()
-            .success()
-    );
+    let world = in_git_repository(before_init());
     fs::create_dir_all(world.path("work/profiles")).unwrap();
     world
 }

@@ -2,6 +2,7 @@
 
 mod admission;
 mod ownership;
+mod released_volumes;
 mod resume;
 
 use insta::assert_snapshot;
@@ -299,7 +300,8 @@ fn passes_the_target_to_each_process() {
             if call.program == "helm" { "--kube-context other" } else { "--context other" };
         let all = ["--kubeconfig ~/home/kubeconfig", context, "--namespace elsewhere"];
         let is_cluster_wide = call.fits("* namespace/elsewhere") || call.fits("* --all-namespaces");
-        let all = if is_cluster_wide { &all[..2] } else { &all };
+        let looks_for_original = call.is_read() && call.fits("* --namespace rabbitmq get *");
+        let all = if is_cluster_wide || looks_for_original { &all[..2] } else { &all };
         assert!(all.iter().all(|part| line.contains(part)), "{call}");
     }
 }

@@ -301,7 +301,17 @@ fn reports_a_changed_external_service() {
         status.stdout.contains("exposed       not yet; run mqctl expose prodmq"),
         "named once: {status}"
     );
-    world.run(&["expose", "prodmq", "--type", "LoadBalancer", "--yes", "--timeout", "1s"]);
+    world.run(&[
+        "expose",
+        "prodmq",
+        "--type",
+        "LoadBalancer",
+        "--ip",
+        "192.168.1.39",
+        "--yes",
+        "--timeout",
+        "1s",
+    ]);
     assert_snapshot!(told(&world), @"
     status [exit 0]
       drift         the profile specifies Service prodmq-external with type NodePort instead of LoadBalancer: mqctl expose prodmq

@@ -93,6 +93,7 @@ impl Made {
         };
         let origins = SecretKind::BOTH.into_iter().zip(self.origins.map(origin)).collect();
         ResolvedCredentials {
+            inherited: None,
             file_title: "q.secrets.yaml".to_owned(),
             secrets: secrets(),
             origins,

@@ -14,16 +14,17 @@ use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::generated_passwords::{GeneratedPasswords, PasswordOrigin};
-use crate::live::credentials::secret_readers::SecretKey;
+use crate::live::credentials::secret_readers::{SecretKey, WITH_PASSWORD};
+use crate::live::journal::history;
 use crate::live::observe::permissions::RENEWAL_PERMISSIONS;
 use crate::live::refusals::require_ready_pod;
 use crate::operations::credentials::bindings::Bindings;
-use crate::operations::credentials::bindings::content::{Content, WITH_PASSWORD};
+use crate::operations::credentials::bindings::content::Content;
 use crate::operations::credentials::retire_secrets::retire;
 use crate::operations::credentials::{applications, read_to_rotate, user_passwords};
 use crate::operations::deploy::steps::users as user_steps;
 use crate::profile::Release;
-use crate::rabbitmq::users::{self, ApplicationUser, Binding, PasswordSource, Passwords};
+use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords};
 use crate::system::secret::{Secret, SecretKind};
 use crate::text::mqctl;
 
@@ -73,7 +74,7 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
     steps.extend(write_binding);
 
     let mut plan = Plan {
-        summary: format!("Change the password for `{name}`; connections stay open"),
+        summary: format!("Change {}; connections stay open", history::password_for(name)),
         next_steps: vec![
             format!("`{name}` has a new password. Its applications will need it to reconnect.")
                 .into(),
@@ -81,11 +82,7 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
         ..Plan::new("credentials rotate", release, &state, steps)
     };
 
-    let mut places = vec![SecretKey::new(&target.namespace, &release.names.user_passwords, name)];
-    if let Some(Binding { namespace, name: secret }) = &user.binding {
-        places.extend(WITH_PASSWORD.map(|key| SecretKey::new(namespace, secret, key)));
-    }
-    applications::announce(context, &state, name, &places, &mut plan)?;
+    applications::announce(context, &state, name, &SecretKey::of_user(release, user), &mut plan)?;
     context.run_plan(&plan)
 }
 

@@ -26,7 +26,7 @@ use crate::live::{credentials, discovery};
 use crate::profile::Layers;
 use crate::rabbitmq::log::mask::MASK;
 use crate::system::atomic_file::{self, Readers};
-use crate::system::input_file;
+use crate::system::{git_ignore, input_file};
 use crate::text::text;
 use crate::ui::output;
 use archive::Files;
@@ -78,6 +78,7 @@ pub(super) fn run(args: &DoctorArgs, context: &Context) -> Result<ExitCode> {
     if !context.globals.dry_run {
         let archive = bundle.files.pack(&dir, context.now())?;
         atomic_file::write_bytes(&file, &archive, Readers::OwnerOnly)?;
+        git_ignore::keep_out(&context.tools.local, &file)?;
     }
     report(context, &release.target, &bundle, &file.display().to_string());
     Ok(ExitCode::Success)

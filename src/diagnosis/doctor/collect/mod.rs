@@ -26,6 +26,7 @@ use crate::kube::target::Target;
 use crate::live::applications::{PodScan, Wanted};
 use crate::live::boot_definitions::BootDefinitions;
 use crate::live::client_path::ClientPath;
+use crate::live::credentials::old_passwords::{Holder, PasswordChange, find_holders};
 use crate::live::failed_read::{FailedRead, Read};
 use crate::live::logs::LogReader;
 use crate::live::nodes;
@@ -141,6 +142,10 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         }
     }
 
+    snapshot.password_changes = PasswordChange::all(release, &snapshot.cluster);
+    let fetch = || fetch_old_passwords(context, release, &snapshot);
+    snapshot.old_passwords = context.tools.local.unrecorded(fetch);
+
     investigate_trouble(context, &mut redactor, &mut snapshot);
 
     // This comes last, because the fixes depend on everything else.
@@ -149,6 +154,18 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         snapshot.rollback_reviews.insert(revision, context.tools.local.unrecorded(check));
     }
     Ok(snapshot)
+}
+
+/// Makes no call once every broker has restarted since a change, unless that user is refused.
+fn fetch_old_passwords(context: &Context, release: &Release, snapshot: &Snapshot) -> Vec<Holder> {
+    let clients = &snapshot.applications.traffic.clients;
+    let mut changes = snapshot.password_changes.clone();
+    changes.retain(|change| {
+        let is_refused =
+            clients.iter().any(|(id, it)| id.user == change.user && it.refused_logins > 0);
+        is_refused || change.is_since_boot(release, &snapshot.cluster)
+    });
+    find_holders(context, &release.target, &snapshot.applications.brokers, &changes, |_| true)
 }
 
 /// Reads the remaining symptoms and the last change. This makes no calls while clients are served.

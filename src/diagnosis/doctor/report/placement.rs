@@ -2,6 +2,7 @@
 
 use super::causes::FindingGroup;
 use crate::diagnosis::catalog::{self, Origin};
+use crate::diagnosis::doctor::rules;
 use crate::diagnosis::doctor::snapshot::client_log::RECENT;
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::Finding;
@@ -91,11 +92,17 @@ pub(crate) fn place(
     let edits =
         snapshot.manual_edits.iter().map(|it| ("changed outside Helm:".to_owned(), it.lines()));
     for (title, lines) in change.chain(edits) {
-        match groups.iter_mut().find(|group| group.failing_now) {
+        let is_explained =
+            |it: &FindingGroup| rules::is_explained_by_rotation(snapshot, &it.finding);
+        let has_cause = groups.iter().any(is_explained);
+
+        // A restart only brings an old password to light, so the change behind it isn't to blame.
+        match groups.iter_mut().find(|group| group.failing_now && !is_explained(group)) {
             Some(FindingGroup { finding, .. }) => {
                 finding.evidence.push(title);
                 finding.evidence.extend(lines.iter().map(|line| format!("  {line}")));
             }
+            None if has_cause => {}
             None => asides.push(Aside { title, lines }),
         }
     }

@@ -10,7 +10,9 @@ use crate::diagnosis::finding::Finding;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::traffic::{ClientId, QueueTraffic};
 use Rule::{Application, Broker, Forecast, Queue, Release, Several, Verdict};
-use applications::{backlog, connections, consumers, delays, links, losses};
+use applications::{backlog, connections, consumers, delays, links, losses, old_passwords};
+
+pub(super) use applications::old_passwords::explains as is_explained_by_rotation;
 
 mod access;
 mod alarms;
@@ -30,6 +32,7 @@ mod dns;
 mod downgrade;
 mod drain;
 mod exchanges;
+mod exposure;
 mod force_boot;
 mod helm;
 mod image;
@@ -167,6 +170,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Access, Release(client_path::streams::redirect)),
     (Layer::Access, Release(access::password)),
     (Layer::Access, Release(access::weak_password)),
+    (Layer::Access, Several(exposure::plaintext)),
     (Layer::Access, Several(access::application_passwords)),
     (Layer::Access, Release(serving::closed_vhosts)),
     (Layer::Access, Several(exchanges::missing_type)),
@@ -189,6 +193,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Applications, Application(connections::churn)),
     (Layer::Applications, Release(connections::earlier_churn)),
     (Layer::Applications, Application(connections::refused_logins)),
+    (Layer::Applications, Several(old_passwords::still_held)),
     (Layer::Deletion, Broker(drain::blocked_eviction)),
     (Layer::Deletion, Broker(drain::waiting_hook)),
     (Layer::Deletion, Broker(deletion::stuck_pod)),

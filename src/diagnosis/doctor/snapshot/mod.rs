@@ -30,6 +30,7 @@ use crate::kube::target::Target;
 use crate::live::applications::Applications;
 use crate::live::boot_definitions::BootDefinitions;
 use crate::live::client_path::ClientPath;
+use crate::live::credentials::old_passwords::{Holder, PasswordChange};
 use crate::live::discovery::Correction;
 use crate::live::failed_read::FailedRead;
 use crate::live::nodes::Eviction;
@@ -102,6 +103,9 @@ pub struct Snapshot {
     /// The entries in `users` whose password the brokers reject, mapped to the Secret that holds
     /// it.
     pub refused_users: BTreeMap<String, String>,
+    pub(crate) password_changes: Vec<PasswordChange>,
+    /// The applications that may not have caught up with one of those changes.
+    pub(crate) old_passwords: Vec<Holder>,
     /// What lies between the applications and the brokers.
     pub client_path: ClientPath,
     /// Only read if the brokers import definitions, and those may explain a problem.
@@ -215,6 +219,8 @@ impl Snapshot {
             evictions: Vec::new(),
             missing_references: Vec::new(),
             refused_users: BTreeMap::new(),
+            password_changes: Vec::new(),
+            old_passwords: Vec::new(),
             client_path: ClientPath::default(),
             boot_definitions: Vec::new(),
             last_change: None,

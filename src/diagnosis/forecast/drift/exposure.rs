@@ -1,5 +1,6 @@
 //! Builds the external Service from the profile and compares it with the live one.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -13,6 +14,7 @@ use crate::profile::Release;
 use crate::profile::exposure::{Exposure, ServiceType, SourceRange};
 use crate::system::digest;
 use crate::text::mqctl;
+use crate::text::printable::one_line;
 
 /// How long to wait for an external address by default. A load balancer usually gets one within
 /// seconds, but some clouds take up to a minute.
@@ -24,6 +26,65 @@ pub struct ExposeInput<'a> {
     pub exposure: &'a Exposure,
     /// How long to wait for the external address.
     pub timeout: Duration,
+    /// Leaves ports alone that `exposure` can't describe, such as a plugin's that someone added.
+    pub keeps_other_ports: bool,
+    /// The annotations to remove, whoever set them.
+    pub removed_annotations: &'a [String],
+}
+
+impl<'a> ExposeInput<'a> {
+    pub fn new(release: &'a Release, state: &'a ClusterState, exposure: &'a Exposure) -> Self {
+        let timeout = LIMIT;
+        Self {
+            release,
+            state,
+            exposure,
+            timeout,
+            keeps_other_ports: false,
+            removed_annotations: &[],
+        }
+    }
+
+    /// The settings that the Service gets. A load balancer keeps its ranges unless it gets others,
+    /// since none would let everyone in.
+    pub(crate) fn effective(&self) -> Exposure {
+        let live = self.state.external.as_ref().map(Exposure::of_service).unwrap_or_default();
+        self.exposure.or_ranges_of(&live)
+    }
+}
+
+impl Exposure {
+    pub(crate) fn or_ranges_of(&self, other: &Self) -> Self {
+        let lacks_ranges = self.kind == ServiceType::LoadBalancer && self.source_ranges.is_empty();
+        let source = if lacks_ranges { other } else { self };
+        Self { source_ranges: source.source_ranges.clone(), ..self.clone() }
+    }
+
+    /// The settings that would leave this Service as it is.
+    pub(crate) fn of_service(live: &Service) -> Self {
+        let ranges = live.spec.load_balancer_source_ranges.iter();
+        Self {
+            kind: live.service_type().parse().unwrap_or(ServiceType::LoadBalancer),
+            ip: live.requested_ip(),
+            ports: live.spec.ports.iter().filter_map(|it| describe_port(it).parse().ok()).collect(),
+            source_ranges: ranges.filter_map(|range| range.trim().parse().ok()).collect(),
+            annotations: applied_annotations(live),
+        }
+    }
+}
+
+/// The annotations that an apply removes by leaving them out. Other programs own the rest.
+fn applied_annotations(live: &Service) -> BTreeMap<String, String> {
+    let mut annotations = live.metadata.annotations.clone();
+    annotations.retain(|key, _| {
+        let field = annotation_field(key);
+        key != EXPOSURE_DIGEST && live.metadata.managed_fields.may_be_as_deployed(&field)
+    });
+    annotations
+}
+
+fn annotation_field(key: &str) -> String {
+    format!("/f:metadata/f:annotations/f:{}", key.replace('/', "~1"))
 }
 
 /// Reports an external Service that is missing or differs from the profile.
@@ -53,7 +114,7 @@ pub(crate) fn differences_from_profile(
         return None;
     }
 
-    let input = ExposeInput { release, state, exposure, timeout: LIMIT };
+    let input = ExposeInput::new(release, state, exposure);
     let changes = differences(live, &input, &manifest(&input));
     (!changes.is_empty()).then_some(changes)
 }
@@ -100,7 +161,7 @@ pub(crate) fn is_exposed(port: &str, exposure: &Exposure) -> bool {
 /// exposed even if the chart doesn't name its port.
 pub(crate) fn manifest(input: &ExposeInput<'_>) -> Value {
     let Release { profile, target, names } = input.release;
-    let exposure = input.exposure;
+    let exposure = &input.effective();
 
     let mut ports = Vec::new();
     for port in &exposure.ports {
@@ -157,16 +218,16 @@ pub(crate) fn differences(
     input: &ExposeInput<'_>,
     manifest: &Value,
 ) -> Vec<String> {
-    let exposure = input.exposure;
+    let exposure = &input.effective();
     let mut changes = Vec::new();
 
     // If mqctl applied this very manifest, a field that nobody has touched since can only differ
     // because of an admission policy.
     let is_applied =
         live.metadata.annotation(EXPOSURE_DIGEST) == objects::annotation(manifest, EXPOSURE_DIGEST);
-    let may_drift = |field: &str| {
-        !is_applied || !live.metadata.managed_fields.is_as_deployed(&format!("/f:spec/f:{field}"))
-    };
+    let managed = &live.metadata.managed_fields;
+    let may_differ = |path: &str| !is_applied || !managed.is_as_deployed(path);
+    let may_drift = |field: &str| may_differ(&format!("/f:spec/f:{field}"));
 
     if live.service_type() != exposure.kind.name() && may_drift("type") {
         changes.push(format!("type {} instead of {}", exposure.kind.name(), live.service_type()));
@@ -175,7 +236,8 @@ pub(crate) fn differences(
     let ports: Vec<String> = exposure.ports.iter().map(|port| port.name().to_owned()).collect();
     let live_ports: Vec<String> = live.spec.ports.iter().map(describe_port).collect();
     let lacks_port = !ports.iter().all(|port| live_ports.contains(port));
-    if lacks_port || (ports.len() != live_ports.len() && may_drift("ports")) {
+    let has_other_port = ports.len() != live_ports.len() && !input.keeps_other_ports;
+    if lacks_port || (has_other_port && may_drift("ports")) {
         changes.push(format!("ports {} instead of {}", list(&ports), list(&live_ports)));
     }
 
@@ -185,12 +247,31 @@ pub(crate) fn differences(
         changes.push(format!("source ranges {} instead of {}", list(&ranges), list(live_ranges)));
     }
 
-    let live_ip = live.spec.load_balancer_ip.as_deref().unwrap_or("any");
-    if let Some(ip) = exposure.ip.map(|ip| ip.to_string())
-        && ip != live_ip
-        && may_drift("loadBalancerIP")
-    {
+    let [ip, live_ip] = [exposure.ip, live.requested_ip()]
+        .map(|ip| ip.map_or_else(|| "any".to_owned(), |ip| ip.to_string()));
+    let sets_ip = match exposure.ip {
+        Some(_) => may_drift("loadBalancerIP"),
+        None => !is_applied && managed.may_be_as_deployed("/f:spec/f:loadBalancerIP"),
+    };
+    if ip != live_ip && sets_ip {
         changes.push(format!("IP {ip} instead of {live_ip}"));
+    }
+
+    // Any annotation may be what keeps a load balancer internal.
+    for (key, value) in &exposure.annotations {
+        let old = live.metadata.annotation(key);
+        if old != Some(value) && may_differ(&annotation_field(key)) {
+            let instead = old.map(|old| format!(" instead of {old}")).unwrap_or_default();
+            changes.push(one_line(&format!("annotation {key}={value}{instead}")));
+        }
+    }
+    let applied = applied_annotations(live);
+    for (key, old) in &live.metadata.annotations {
+        let is_left_out =
+            !is_applied && applied.contains_key(key) && !exposure.annotations.contains_key(key);
+        if is_left_out || input.removed_annotations.contains(key) {
+            changes.push(one_line(&format!("no annotation {key} instead of {old}")));
+        }
     }
 
     if json!(live.spec.selector) != manifest["spec"]["selector"] && may_drift("selector") {
@@ -200,8 +281,12 @@ pub(crate) fn differences(
         changes.push("endpoints for ready brokers only".to_owned());
     }
 
-    if changes.is_empty() && !is_applied {
-        changes.push("a different IP or annotations".to_owned());
+    let policy = manifest["spec"]["ipFamilyPolicy"].as_str();
+    let live_policy = live.spec.ip_family_policy.as_deref().unwrap_or("SingleStack");
+    if !is_applied && policy.unwrap_or("SingleStack") != live_policy {
+        let is_set = policy.is_some() || managed.may_be_as_deployed("/f:spec/f:ipFamilyPolicy");
+        let policy = policy.unwrap_or("SingleStack");
+        changes.extend(is_set.then(|| format!("IP families {policy} instead of {live_policy}")));
     }
     changes
 }

@@ -144,7 +144,7 @@ fn in_flight(queue: &CountedQueue, history: &[&CountedQueue]) -> u64 {
 pub(super) fn prepare_repository(backup: Arc<Backup>, origin_file: String) -> Action {
     Action::call(move |_| {
         let Backup { repository, entry, .. } = &*backup;
-        repository.prepare()?;
+        repository.prepare(entry)?;
         repository.put(entry, &origin_file, &mut |file| Ok(writeln!(file)?))
     })
 }

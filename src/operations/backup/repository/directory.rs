@@ -51,13 +51,14 @@ pub(super) fn require_room(root: &Path, bytes: u64) -> Result<()> {
     Err(failure.hint("free up some space, or pass a different --repository").into())
 }
 
-pub(super) fn prepare(root: &Path) -> Result<()> {
+/// Creates the directory for one backup.
+pub(super) fn prepare(root: &Path, backup: &Path) -> Result<()> {
     if !root.is_dir() {
         create(root)?;
         // The directory may be inside a Git checkout.
         fs_err::write(root.join(".gitignore"), "*\n")?;
     }
-    Ok(())
+    create(backup)
 }
 
 fn create(dir: &Path) -> Result<()> {

@@ -18,6 +18,7 @@ use crate::live::state::ClusterState;
 use crate::live::state::backup::{BackupId, BackupRecord};
 use crate::profile::backup::Location;
 use crate::system::dns_names::is_dns_label;
+use crate::system::git_ignore;
 use crate::system::process::CommandRunner;
 use crate::system::timestamp::Timestamp;
 use crate::text::plurals::named;
@@ -72,6 +73,10 @@ impl Entry {
             release: target.release.clone(),
             files: BTreeMap::new(),
         }
+    }
+
+    fn key(&self) -> String {
+        format!("{}/{}/{}", self.namespace, self.release, self.id)
     }
 
     pub(crate) fn is_complete(&self) -> bool {
@@ -211,11 +216,19 @@ impl Repository {
         }
     }
 
-    /// Creates the repository if it does not exist.
-    pub(crate) fn prepare(&self) -> Result<()> {
+    /// Creates the repository if it does not exist, and keeps this backup out of Git.
+    pub(crate) fn prepare(&self, entry: &Entry) -> Result<()> {
         match &self.location {
-            Location::Directory(root) => directory::prepare(root),
-            Location::Restic(place) => Restic(&self.tools, place).prepare(),
+            Location::Directory(root) => {
+                let backup = root.join(entry.key());
+                directory::prepare(root, &backup)?;
+                git_ignore::keep_out(&self.tools, &backup)
+            }
+            Location::Restic(place) => {
+                Restic(&self.tools, place).prepare()?;
+                restic::local_dir(place)
+                    .map_or(Ok(()), |dir| git_ignore::keep_out(&self.tools, dir))
+            }
         }
     }
 
@@ -226,7 +239,7 @@ impl Repository {
         name: &str,
         write: &mut dyn FnMut(&mut dyn Write) -> Result<T>,
     ) -> Result<T> {
-        let key = format!("{}/{}/{}/{name}", entry.namespace, entry.release, entry.id);
+        let key = format!("{}/{name}", entry.key());
         match &self.location {
             Location::Directory(root) => directory::put(&root.join(key), write),
             Location::Restic(place) => Restic(&self.tools, place).put(&key, name, write),

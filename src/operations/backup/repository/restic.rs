@@ -1,6 +1,7 @@
 //! Backups in a restic repository. Each file is one snapshot, with its key in a tag.
 
 use std::io::{Read, Write};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -22,6 +23,12 @@ const AWAIT_LOCK: &str = "--retry-lock=2m";
 /// Source: restic documentation, Scripting, "Exit codes". Before 0.17 both were 1.
 const NO_REPOSITORY: i32 = 10;
 const WRONG_PASSWORD: i32 = 12;
+
+/// The repository's directory, unless it's on a server.
+pub(super) fn local_dir(repository: &str) -> Option<&Path> {
+    Some(Path::new(repository.strip_prefix("local:").unwrap_or(repository)))
+        .filter(|it| it.is_dir())
+}
 
 pub(super) fn require_usable(context: &Context) -> Result<()> {
     context.tools.require_installed(&Program::Restic)?;

@@ -5,6 +5,7 @@ use std::mem;
 use anyhow::Result;
 
 use super::rotate::dependents;
+use super::store;
 use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::{ErrorKind, Failure};
@@ -78,8 +79,13 @@ impl AdoptionRequest<'_> {
             file,
             backup: if adoption.replaces_in_file { secrets_file::backup_path(file) } else { None },
         })?;
+        let mut replaced = adoption.write_to_file.clone();
         if adoption.password == ChosenSecret::New {
             dependents::add_for_lost_password(context, release, state, &mut plan, &mut secrets)?;
+            replaced.push(SecretKind::Password);
+        }
+        if !replaced.is_empty() {
+            plan.begin_with(store::keep_inherited(&local, &replaced));
         }
         Ok((plan, secrets))
     }

@@ -12,9 +12,6 @@ use crate::system::secret::Secret;
 
 pub(super) const AUTHORITY: &str = "ca.crt";
 
-/// The keys that contain the password.
-pub(crate) const WITH_PASSWORD: [&str; 2] = ["password", "uri"];
-
 #[derive(Debug)]
 pub(crate) struct Content {
     /// Shown in the plan, so it leaves out the password.

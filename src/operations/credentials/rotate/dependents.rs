@@ -19,7 +19,7 @@ use crate::live::{Live, preview};
 use crate::operations::credentials::{applications, copies};
 use crate::profile::{Profile, Release};
 use crate::system::secret::references::reference;
-use crate::system::secret::{KEYS, SecretKind, SecretStore};
+use crate::system::secret::{SecretKind, SecretStore};
 use crate::text::{mqctl, text};
 use crate::{chart, helm};
 
@@ -108,12 +108,9 @@ fn add_copies(
         Err(error) => return Err(error),
     };
 
-    let own_keys = KEYS.iter().filter(|(_, kind)| *kind == SecretKind::Password);
-    let own = own_keys.map(|(key, _)| (release.names.secret.as_str(), *key));
-    let places: Vec<SecretKey> = own
-        .chain(copies.iter().map(|copy| (copy.secret.as_str(), copy.key.as_str())))
-        .map(|(secret, key)| SecretKey::new(&release.target.namespace, secret, key))
-        .collect();
+    let namespace = &release.target.namespace;
+    let in_copies = copies.iter().map(|copy| SecretKey::new(namespace, &copy.secret, &copy.key));
+    let places: Vec<SecretKey> = SecretKey::of_administrator(release).chain(in_copies).collect();
 
     Dependents { copies, upgrade }.add_to(plan, state, secrets);
     applications::announce(context, state, &release.profile.credentials.username, &places, plan)

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use super::read_to_rotate;
+use super::{read_to_rotate, store};
 use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::{ErrorKind, Failure};
@@ -98,6 +98,7 @@ pub(crate) fn prepare(
     // Nobody should change the source for a rotation that would then be refused.
     preconditions::require_all(&input, outdated, has_pending_password, &local.secrets)?;
     let mut plan = rotate(&input)?;
+    plan.begin_with(store::keep_inherited(&local, &[kind]));
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
     if is_unchanged {
         plan.require_permissions()?;

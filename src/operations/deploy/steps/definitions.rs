@@ -7,7 +7,9 @@ use super::record_profile::record_boot;
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::definitions::harm::{OnPermissionChange, PermissionChanges};
-use crate::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
+use crate::definitions::{
+    CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import, OtherPasswords,
+};
 use crate::engine::execution::Execution;
 use crate::engine::run::run_action;
 use crate::engine::{Step, Task, Verb};
@@ -18,7 +20,7 @@ use crate::live::refusals::require_ready_pod;
 use crate::operations::definitions::compare::{Broker, compare, fetch_cut_offs, fetch_pruning};
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::definitions::tasks::{compare_definitions, verify_definitions};
-use crate::operations::definitions::{backup, import, profile_file};
+use crate::operations::definitions::{backup, import, kept_passwords, profile_file};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::request::ChangeRequest;
 use crate::profile::Profile;
@@ -32,6 +34,8 @@ pub(crate) struct PendingDefinitions {
     pub(crate) late_import: Option<Step>,
     /// Entries that differ in a way that no import can change.
     pub(crate) conflicts: Vec<String>,
+    /// The users whose password differs from the file's, and stays as it is.
+    pub(crate) kept_passwords: Vec<String>,
     pub(crate) pruning: Pruning,
     pub(crate) warnings: Vec<String>,
 }
@@ -48,7 +52,13 @@ impl PendingDefinitions {
             return Ok(Self::default());
         }
 
-        let checked = DefinitionsFile::new(profile_file(profile)?, profile).examine(profile)?;
+        let other_passwords = if request.opt_ins.brings_back {
+            OtherPasswords::Restore
+        } else {
+            kept_passwords::choose(context, target)
+        };
+        let file = DefinitionsFile::new(profile_file(profile)?, profile);
+        let checked = DefinitionsFile { other_passwords, ..file }.examine(profile)?;
         if request.state.secret_annotations.booted.is_none() {
             return Self::first_import(context, request, checked);
         }
@@ -69,7 +79,7 @@ impl PendingDefinitions {
             Err(error) => {
                 let warning =
                     format!("could not compare `definitions` with the brokers: {error:#}");
-                let late_import = Some(LateImport::step(profile, checked));
+                let late_import = Some(LateImport::step(profile, checked.unseen()));
                 return Ok(Self { late_import, warnings: vec![warning], ..Self::default() });
             }
         };
@@ -80,6 +90,7 @@ impl PendingDefinitions {
         let pruning = fetch_pruning(context, broker, surplus, &checked.content, &exported)?;
         let (warnings, conflicts) = (diff.warnings(), diff.conflicts());
         Ok(Self {
+            kept_passwords: diff.kept_passwords.clone(),
             import: checked.import_only(diff)?,
             late_import: None,
             conflicts,
@@ -100,6 +111,7 @@ impl PendingDefinitions {
         let exported = state.ready().next().map(|pod| (pod, backup::fetch(context, target, pod)));
         context.stop_if_interrupted()?;
 
+        let mut kept_passwords = Vec::new();
         let (import, warnings) = match exported {
             Some((pod, Ok(exported))) => {
                 // The whole file goes in, including the permissions that the diff would keep.
@@ -107,23 +119,24 @@ impl PendingDefinitions {
                 let broker = after_rollout(request, pod, exported.version());
 
                 let mut diff = DefinitionsDiff::for_restore(&checked.content, &exported);
-                diff.cut_offs = fetch_cut_offs(context, broker, &changes)?;
+                diff.cut_offs.extend(fetch_cut_offs(context, broker, &changes)?);
+                kept_passwords.append(&mut diff.kept_passwords);
                 (Import { harm: diff.harm(), ..checked.import()? }, diff.risk_warnings())
             }
             Some((pod, Err(_))) => {
                 let changes = PermissionChanges::of(&checked.content, None);
                 let broker = after_rollout(request, pod, None);
                 let cut_offs = fetch_cut_offs(context, broker, &changes)?;
-                (checked.import_into_unknown(cut_offs)?, Vec::new())
+                (checked.unseen().import_into_unknown(cut_offs)?, Vec::new())
             }
             // The volumes are new, or belong to a first install that was interrupted before it
             // booted.
             None if !state.has_existing_data() || state.release.is_present() => {
-                (checked.import()?, Vec::new())
+                (checked.unseen().import()?, Vec::new())
             }
-            None => (checked.import_into_unknown(Vec::new())?, Vec::new()),
+            None => (checked.unseen().import_into_unknown(Vec::new())?, Vec::new()),
         };
-        Ok(Self { import: Some(import), warnings, ..Self::default() })
+        Ok(Self { import: Some(import), kept_passwords, warnings, ..Self::default() })
     }
 }
 
@@ -159,12 +172,19 @@ pub(crate) fn import_step(change: &ReleaseChange<'_>, import: &Import, prunes: b
         done.push_str(&format!("; {left_out}"));
     }
 
-    let step = import
+    let file = &import.definitions;
+    let mut step = import
         .step(target, &pod, prunes)
-        .action(verify_definitions(import.definitions.clone(), pod))
+        .action(verify_definitions(file.clone(), pod.clone()))
         .done(done);
-    let is_first_import = import.diff.is_none();
-    if is_first_import { step.action(record_boot(change)) } else { step }
+    if import.diff.is_some() {
+        return step;
+    }
+
+    if change.state.has_existing_data() && file.other_passwords == OtherPasswords::Keep {
+        step = step.action(kept_passwords::find_afterward(file.clone(), pod));
+    }
+    step.action(record_boot(change))
 }
 
 /// Compares the definitions once the brokers are up, and imports what's missing or different. Fails
@@ -206,6 +226,7 @@ impl Task for LateImport {
         let diff = compare(run.context, broker, &checked.content, &exported)?;
         drop(exported);
         run.report.output::<Omissions>().conflicts = diff.conflicts();
+        kept_passwords::report(run, &diff.kept_passwords);
 
         let Some(import) = checked.import_only(diff)? else { return Ok(()) };
         if let Some(harm) = import.harm {

@@ -46,6 +46,13 @@ pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
     Ok(steps)
 }
 
+/// The existing users whose password this change replaces.
+pub(crate) fn with_new_password<'a>(change: &ReleaseChange<'a>) -> Vec<&'a str> {
+    let report = change.request.users.and_then(|users| users.report.as_ref().ok());
+    let existing = report.into_iter().flat_map(|report| &report.existing);
+    existing.filter(|user| !user.login).map(|user| user.name.as_str()).collect()
+}
+
 /// The step for users that are missing or out of date. It covers all users if no broker responded.
 ///
 /// # Errors

@@ -41,7 +41,7 @@ pub(super) fn rehearsal(release: &mut Release) {
     let world = &mut release.world;
     let shop = add_user(world);
     world.set_field("/plugins", json!(["rabbitmq_shovel"]));
-    world.set_field("/expose", json!({"type": "NodePort"}));
+    world.set_field("/expose", json!({"type": "NodePort", "ports": ["amqp"]}));
     world.install();
 
     let shovel = json!({"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "out"});

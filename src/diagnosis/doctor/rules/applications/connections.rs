@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use super::{close_command, first_few, in_window};
+use super::{close_command, first_few, in_window, old_passwords};
 use crate::diagnosis::doctor::fixes::known_message;
 use crate::diagnosis::doctor::rules::access;
 use crate::diagnosis::doctor::snapshot::Snapshot;
@@ -161,9 +161,12 @@ pub(crate) fn refused_logins(snapshot: &Snapshot, clients: &[&ClientId]) -> Opti
                 .placeholder("USER", "its username, but only if you recognize the application")),
         None => then_list(snapshot, "correct the application's username or password"),
     };
+    let (rotation, fix) =
+        old_passwords::explain_refusal(snapshot, refused[0]).unwrap_or((Vec::new(), fix));
 
     let finding = Finding::warning(ErrorCode::LoginRefused, format!("{application} cannot log in"))
         .evidence(format!("attempted by {}", applications.describe_group(&refused)))
+        .evidence_lines(rotation)
         .evidence_lines(lookup.map(|it| it.to_string()))
         .evidence(format!(
             "{} recently; {} across all clients since the brokers started",

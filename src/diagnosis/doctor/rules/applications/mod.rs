@@ -14,6 +14,7 @@ pub(super) mod consumers;
 pub(super) mod delays;
 pub(super) mod links;
 pub(super) mod losses;
+pub(super) mod old_passwords;
 pub(super) mod usage;
 
 /// The most findings that a rule reports, and the most applications that a finding lists.
