@@ -46,9 +46,9 @@ pub struct ExposeArgs {
     /// Service type (default: LoadBalancer)
     #[arg(long = "type", value_name = "TYPE", value_parser = service_type())]
     pub kind: Option<ServiceType>,
-    /// Request this address from the load balancer (default: any)
+    /// Request this address from the load balancer, or `any` (default: any)
     #[arg(long, value_name = "IP", value_parser = ip)]
-    pub ip: Option<IpAddr>,
+    pub ip: Option<AddressRequest>,
     /// Open this port (repeatable or comma-separated; default: amqp, or amqps with TLS)
     ///
     /// List every port that should be open, including those that already are.
@@ -71,6 +71,12 @@ pub struct ExposeArgs {
     #[arg(long, conflicts_with_all = ["kind", "ip", "ports", "source_ranges", "annotations"])]
     pub remove: bool,
 }
+
+/// The value of `--ip`. `None` stands for `any`, which withdraws an earlier request.
+#[derive(Clone, Copy, Debug)]
+pub struct AddressRequest(Option<IpAddr>);
+
+const ANY_ADDRESS: &str = "any";
 
 pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
@@ -159,7 +165,7 @@ impl ExposeArgs {
             exposure.source_ranges.clear();
         }
 
-        exposure.ip = self.ip.or(exposure.ip);
+        exposure.ip = self.ip.map_or(exposure.ip, |AddressRequest(ip)| ip);
         if !self.ports.is_empty() {
             exposure.ports.clone_from(&self.ports);
         }
@@ -185,7 +191,9 @@ impl ExposeArgs {
     fn flags(&self) -> Vec<(&'static str, String)> {
         let mut flags = Vec::new();
         flags.extend(self.kind.map(|kind| ("--type", kind.name().to_owned())));
-        flags.extend(self.ip.map(|ip| ("--ip", ip.to_string())));
+        if let Some(AddressRequest(ip)) = self.ip {
+            flags.push(("--ip", ip.map_or(ANY_ADDRESS.to_owned(), |ip| ip.to_string())));
+        }
         flags.extend(self.ports.iter().map(|port| ("--port", port.name().to_owned())));
         flags.extend(self.source_ranges.iter().map(|range| ("--source-range", range.to_string())));
         for (key, value) in &self.annotations {
@@ -239,8 +247,9 @@ fn port() -> impl TypedValueParser<Value = ExposedPort> {
         .try_map(|name| name.parse::<ExposedPort>())
 }
 
-fn ip(text: &str) -> Result<IpAddr, String> {
-    exposure::ip(text).map_err(|expected| expected.to_string())
+fn ip(text: &str) -> Result<AddressRequest, String> {
+    let ip = (text != ANY_ADDRESS).then(|| exposure::ip(text)).transpose();
+    ip.map(AddressRequest).map_err(|expected| expected.to_string())
 }
 
 fn source_range(text: &str) -> Result<SourceRange, String> {

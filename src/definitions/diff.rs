@@ -99,6 +99,10 @@ impl DefinitionsDiff {
 
     /// Removes the file's password from `desired` if the user keeps the current one.
     fn settle_password(&mut self, content: &Definitions, desired: &mut Value, existing: &Value) {
+        if let Some(fields) = desired.as_object_mut() {
+            fields.retain(|key, value| key != "password_hash" || *value != "");
+        }
+
         let name = text_field(desired, "name").to_owned();
         if !password_differs(desired, existing) || content.managed_users.contains(&name) {
             return;

@@ -12,6 +12,7 @@ use anyhow::Result;
 use super::Profile;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::secrets_file::{read_file, secrets_file_path};
+use crate::system::sops;
 
 pub(crate) struct SecretsFiles {
     /// The only file that mqctl may write for this release.
@@ -37,6 +38,14 @@ impl Profile {
         } else {
             SecretsFiles { own: shared, shared: None }
         }
+    }
+
+    /// Whether a copy that's being installed saves what it takes from the shared file, so that it
+    /// still has it after the original is rotated. A rehearsal has to follow the original, and what
+    /// was encrypted must not end up in a plain file.
+    pub(crate) fn saves_inherited_secrets(&self) -> bool {
+        let shared = self.secrets_files().shared;
+        self.rehearsal_of.is_none() && shared.is_some_and(|file| !sops::is_encrypted(&file))
     }
 }
 

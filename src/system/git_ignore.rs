@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 
 use super::atomic_file::{self, Readers};
 use super::pattern::pattern;
@@ -14,8 +14,16 @@ use crate::ui::output;
 /// already. The path has to exist.
 ///
 /// # Errors
-/// The rule is needed, and can't be written.
+/// The rule is needed, and can't be written. A file is then deleted; a directory should be empty.
 pub(crate) fn keep_out(runner: &CommandRunner, path: &Path) -> Result<()> {
+    let outcome = add_rule(runner, path);
+    if outcome.is_err() && fs_err::metadata(path)?.is_file() {
+        atomic_file::remove(path)?;
+    }
+    outcome.context("nothing was saved; use a directory outside Git, or one that Git ignores")
+}
+
+fn add_rule(runner: &CommandRunner, path: &Path) -> Result<()> {
     let path = fs_err::canonicalize(path)?;
     if git::ancestor_dirs(&path).is_empty() {
         return Ok(());

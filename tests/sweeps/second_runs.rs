@@ -70,12 +70,7 @@ const UPDATES: [Update; 9] = [
             ("--cookie", &["cookie", "Cookie", "/fingerprints"]),
             (
                 "--timeout 1s",
-                &[
-                    "credentials/data/password",
-                    "rabbitmq-password",
-                    "yaml/password",
-                    "/fingerprints",
-                ],
+                &["credentials/data/password", "-password", "yaml/password", "/fingerprints"],
             ),
         ],
     },

@@ -737,7 +737,7 @@
   name: wrong-password
   explained_by: [LOGIN-REFUSED, MISSING-USER]
   patterns:
-    - '(\w+ login refused|HTTP access denied): user ''(?<user>[^'']+)'' - invalid credentials'
+    - '(\w+ login refused|HTTP access denied|failed to authenticate): user ''(?<user>[^'']+)'' - invalid credentials'
   run: mqctl credentials show {name}
   risk: none; never delete the volumes to change the password
   minor: true

@@ -117,8 +117,12 @@ impl Service {
         self.lacks_source_ranges() || (self.may_be_public() && has_catch_all)
     }
 
+    /// A load balancer may ignore the request for a private address.
     fn may_be_public(&self) -> bool {
-        self.service_type() == "LoadBalancer" && !self.requested_ip().is_some_and(is_private)
+        let assigned = self.load_balancer_addresses();
+        let stays_private = self.requested_ip().is_some_and(is_private)
+            && assigned.iter().all(|address| address.parse().is_ok_and(is_private));
+        self.service_type() == "LoadBalancer" && !stays_private
     }
 
     fn source_ranges(&self) -> impl Iterator<Item = &str> {
@@ -166,6 +170,8 @@ fn is_private(address: IpAddr) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -175,5 +181,22 @@ mod tests {
         let public = ["172.32.0.1", "100.128.0.1", "203.0.113.7", "2001:db8::1", "0.0.0.0"];
         assert!(private.into_iter().all(is_private));
         assert!(!public.into_iter().any(is_private));
+    }
+
+    #[test]
+    fn a_private_request_only_counts_while_the_assigned_address_is_private() {
+        for (ingress, is_open) in [
+            (json!([]), false),
+            (json!([{"ip": "10.0.0.1"}]), false),
+            (json!([{"ip": "203.0.113.7"}]), true),
+            (json!([{"hostname": "lb.example.com"}]), true),
+        ] {
+            let service: Service = serde_json::from_value(json!({
+                "spec": {"type": "LoadBalancer", "loadBalancerIP": "192.168.1.39"},
+                "status": {"loadBalancer": {"ingress": ingress}},
+            }))
+            .unwrap();
+            assert_eq!(service.admits_every_network(), is_open, "{ingress}");
+        }
     }
 }

@@ -68,6 +68,12 @@ impl GeneratedPasswords {
                 };
             passwords.set(&user.name, &password, origin);
         }
+
+        // A new copy needs them in its own file, even if the shared one has them.
+        let is_new_copy = state.stateful_set.is_none() && profile.saves_inherited_secrets();
+        if let Some(own) = passwords.file.as_ref().filter(|_| is_new_copy) {
+            passwords.in_file = secrets_file::read_file(own)?.users;
+        }
         Ok(passwords)
     }
 

@@ -51,17 +51,21 @@ pub(crate) fn write_secrets_file(
 }
 
 /// Gives a copy's own secrets file the credentials that it doesn't get otherwise. Without them, a
-/// later rotation of the original would change what a reinstall of the copy uses.
+/// later rotation of the original would change what a reinstall of the copy uses. Unless the
+/// file `is_only_copy`, the plan goes on if it can't be written.
 pub(crate) fn keep_inherited(
     credentials: &ResolvedCredentials,
     replaced: &[SecretKind],
+    is_only_copy: bool,
 ) -> Option<Step> {
     let mut names = credentials.inherited.as_ref()?.kinds.clone();
     names.retain(|kind| !replaced.contains(kind));
     let source = credentials.title_of_file_with(*names.first()?);
 
     let detail = format!("{} from {source}, mode 0600", list(&names));
-    let write = LocalChange::ReplaceSecrets { file: credentials.file.clone(), names };
+    let file = credentials.file.clone();
+    let write =
+        LocalChange::WriteSecretsFile { file, generate: Vec::new(), write: names, is_only_copy };
     Some(Step::changes(Verb::WRITE_NEW, &credentials.file_title, detail).action(write))
 }
 

@@ -30,7 +30,7 @@ pub(crate) fn describe(users: &[String]) -> Option<String> {
 }
 
 pub(crate) fn step(users: Vec<String>) -> Option<Step> {
-    let detail = "differs from the definitions file; replacing it needs --confirm";
+    let detail = "differs from the definitions file; any run with --confirm replaces it";
     let step = Step::reads(Verb::KEEP, describe(&users)?, detail).id(STEP).listed();
     Some(step.then(move |run| {
         report(run, &users);

@@ -63,8 +63,11 @@ pub(super) fn check(context: &Context, request: &ChangeRequest<'_>) -> Result<Op
         }
     }
 
-    let problem =
-        format!("This copy will share {} with the release in `{}`", named(&shared), home.namespace);
+    let problem = format!(
+        "This copy will share credentials with the release in `{}`: {}",
+        home.namespace,
+        named(&shared)
+    );
     Ok((!shared.is_empty()).then(|| caveat(problem, target)))
 }
 

@@ -80,8 +80,9 @@ impl AddressCheck {
                 service.load_balancer_addresses().join(" and ")
             );
             let remove = mqctl!["expose", self.profile, "--remove"].comment("deletes the Service");
-            let failure = Failure::new(ErrorKind::Mismatch, message);
-            return Err(failure.hint(difference.remedy.text()).hint(remove).into());
+            let accept = mqctl!["expose", self.profile, "--ip", "any"].comment("drops the request");
+            let failure = Failure::new(ErrorKind::Mismatch, message).hint(difference.remedy.text());
+            return Err(failure.hint(accept).hint(remove).into());
         }
         Ok(address)
     }

@@ -38,6 +38,7 @@ use crate::profile::Release;
 use crate::rabbitmq::{backup, login};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
+use crate::system::secrets_file;
 use crate::text::{Text, mqctl, text};
 
 pub(crate) struct RestorePlanner<'a> {
@@ -202,9 +203,11 @@ impl RestorePlanner<'_> {
         }
         if self.sets_password {
             let user = &self.backup.manifest.username;
+            let profile = &self.release.profile;
+            let file = secrets_file::title(profile.secrets_files().nearest(), &profile.path);
             warnings.push(text![
                 format!("`{user}` will get this profile's password instead of the backup's. "),
-                "To keep the backup's, put the old secrets file next to the profile"
+                format!("To keep the backup's, use the old secrets file as {file}")
             ]);
         }
         if !self.has_start_gate() {

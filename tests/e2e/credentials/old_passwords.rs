@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::harness::application::Application;
 use crate::harness::environment::{Helm, KHEPRI};
-use crate::harness::findings::{codes, until_first};
+use crate::harness::findings::until_first;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
@@ -42,8 +42,8 @@ fn restart(world: &mut World) {
     until_connected(world);
 
     world.mqctl(&["credentials", "rotate", NAME, "--user", "orders", "--yes"]).expect(0);
-    let doctor = || world.mqctl(&["doctor", NAME, "-o", "json"]).json();
-    assert!(codes(&doctor()).contains(&"OLD-PASSWORD".to_owned()));
+    let report = world.mqctl(&["doctor", NAME]).stdout;
+    assert!(report.contains("checkout will be locked out when it reconnects"), "{report}");
     world
         .mqctl(&["restart", NAME, "--yes"])
         .expect(64)

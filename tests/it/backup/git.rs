@@ -1,6 +1,7 @@
 //! What mqctl writes inside a Git working tree can't be committed by accident.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 
 use serde_json::json;
 
@@ -51,6 +52,21 @@ fn ignores_backups_definitions_and_bundles_but_nothing_else() {
             ["existing/notes.txt", "profiles/prodmq.yaml"],
             "{run}"
         );
+    }
+}
+
+#[test]
+fn saves_nothing_if_it_cannot_add_the_rule() {
+    for args in [WRITERS[2], WRITERS[3], WRITERS[5]] {
+        let world = checkout();
+        for dir in ["work/existing", "work/existing/prodmq"].map(|dir| world.path(dir)) {
+            fs::create_dir_all(&dir).unwrap();
+            symlink(world.path("work/.gitignore"), dir.join(".gitignore")).unwrap();
+        }
+
+        let run = world.run(&[args, &["--timeout", "2s"]].concat());
+        assert!(run.stderr.contains("nothing was saved"), "{run}");
+        assert_eq!(committable_content(&world), ["existing/notes.txt", "profiles/prodmq.yaml"]);
     }
 }
 

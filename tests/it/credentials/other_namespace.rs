@@ -56,7 +56,7 @@ fn sharing_a_credential_needs_the_release_name() {
     let other = "a-secret-of-another-release";
     for (cookie, password, shared) in [
         (COOKIE, PASSWORD, Some("the Erlang cookie")),
-        (other, PASSWORD, Some("share the password with")),
+        (other, PASSWORD, Some("`rabbitmq`: the password")),
         (other, other, None),
     ] {
         let world = beside_production(World::with_secrets(), cookie, password);
@@ -104,6 +104,21 @@ fn generated_credentials_never_become_productions() {
     assert!(!world.path(SECRETS_FILE).exists() && world.path(OWN_FILE).exists());
     assert!(committable(&world).iter().all(|file| !file.contains("secrets")));
     assert_eq!(reinstalled(&world, &["--namespace", "copy"]), installed(&world));
+}
+
+#[test]
+fn a_reinstall_gets_what_the_copy_inherited_even_if_production_moves_on() {
+    let world = World::with_secrets();
+    let user = "users: [{name: orders, password: {generate: true}, permissions: [{vhost: /, read: .*}]}]\n";
+    world.profile("prodmq", &format!("{PROFILE}{user}"));
+    let users = "users:\n  orders: the-password-of-the-orders-user\n";
+    world.write(SECRETS_FILE, &(read_file(&world, SECRETS_FILE) + users));
+    in_copy(&world, &INSTALL).assert_exit(0);
+    assert!(read_file(&world, OWN_FILE).contains("the-password-of-the-orders-user"));
+
+    world.profile("prodmq", PROFILE);
+    world.secrets_file("the-next-cookie-of-production", "the-next-password-of-production");
+    assert_eq!(reinstalled(&world, &["--namespace", "copy"]), [base64(COOKIE), base64(PASSWORD)]);
 }
 
 #[test]

@@ -32,11 +32,7 @@ pub fn given(state: &str) -> World {
     match state {
         "an empty directory" => connectable(tour::world(), "chart"),
         "a profile" => ready_to_install(),
-        "a profile for previews" => {
-            let world = ready_to_install();
-            world.profile("preview", "format: 1\nnamespace: mq-preview\nrelease: prodmq\n");
-            world
-        }
+        "a profile for previews" => ready_for_previews(),
         "a running release" => reachable_release(),
         "a release with queues" => with_messages(World::installed()),
         "fewer brokers in the profile" => wanting_brokers(1),
@@ -75,6 +71,18 @@ fn ready_to_install() -> World {
     class["metadata"]["annotations"] =
         json!({"storageclass.kubernetes.io/is-default-class": "true"});
     world.object("storageclass.standard", &class);
+    world
+}
+
+fn ready_for_previews() -> World {
+    let world = ready_to_install();
+    world.profile("preview", "format: 1\nnamespace: mq-preview\nrelease: preview\n");
+
+    let renamed = |text: &str| text.replace("prodmq", "preview");
+    for (file, object) in world.files_below("chart") {
+        world.remove(&file);
+        world.write(&renamed(&file), &renamed(&String::from_utf8(object).unwrap()));
+    }
     world
 }
 

@@ -140,6 +140,18 @@ fn fails_if_the_service_gets_another_address() {
 }
 
 #[test]
+fn a_request_for_an_address_can_be_withdrawn() {
+    let world = World::installed();
+    world.write("balancer", LOAD_BALANCER_IP);
+    let failed = world.run(&[&EXPOSE[..], &["--ip", "127.83.0.9"]].concat()).assert_exit(78);
+
+    let hint = shell_words::split(failed.hint_with("--ip any")).unwrap();
+    let args: Vec<&str> = hint[1..].iter().map(String::as_str).collect();
+    world.run(&[&args[..], &["--yes", "--timeout", "1s"]].concat()).assert_exit(0);
+    assert_eq!(live(&world)["spec"].get("loadBalancerIP"), None);
+}
+
+#[test]
 fn warns_if_the_load_balancer_does_not_answer() {
     let world = World::installed();
     world.write("balancer", LOAD_BALANCER_IP);

@@ -147,6 +147,7 @@ fn doctor_reports_plaintext_that_is_open_to_every_network() {
         (&["--source-range", "10.0.0.0/8"], false),
         (&["--ip", LOAD_BALANCER_IP], false),
         (&["--source-range", "0.0.0.0/0", "--annotation", internal], false),
+        (&["--source-range", "0.0.0.0/0", "--annotation", "dns/internal-hostname=mq"], true),
     ] {
         let world = with_doctor_probes(with_balancer(World::installed()));
         let labels =

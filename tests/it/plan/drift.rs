@@ -306,15 +306,15 @@ fn reports_a_changed_external_service() {
         "prodmq",
         "--type",
         "LoadBalancer",
-        "--ip",
-        "192.168.1.39",
+        "--source-range",
+        "10.0.0.0/8",
         "--yes",
         "--timeout",
         "1s",
     ]);
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the profile specifies Service prodmq-external with type NodePort instead of LoadBalancer: mqctl expose prodmq
+      drift         the profile specifies Service prodmq-external with type NodePort instead of LoadBalancer; source ranges none instead of 10.0.0.0/8: mqctl expose prodmq
     json: objects expose: - / -
     plan [exit 0]
     json:

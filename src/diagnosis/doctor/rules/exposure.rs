@@ -29,7 +29,9 @@ pub(super) fn plaintext(snapshot: &Snapshot) -> Vec<Finding> {
 /// Every cloud has its own annotation for that, such as `networking.gke.io/load-balancer-type:
 /// Internal` or `service.beta.kubernetes.io/azure-load-balancer-internal: "true"`.
 fn is_internal(service: &Service) -> bool {
-    service.metadata.annotations.iter().any(|(key, value)| {
+    let mut annotations =
+        service.metadata.annotations.iter().filter(|it| it.0.contains("balancer"));
+    annotations.any(|(key, value)| {
         value.eq_ignore_ascii_case("internal") || (key.contains("internal") && value != "false")
     })
 }

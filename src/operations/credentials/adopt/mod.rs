@@ -85,7 +85,7 @@ impl AdoptionRequest<'_> {
             replaced.push(SecretKind::Password);
         }
         if !replaced.is_empty() {
-            plan.begin_with(store::keep_inherited(&local, &replaced));
+            plan.begin_with(store::keep_inherited(&local, &replaced, true));
         }
         Ok((plan, secrets))
     }

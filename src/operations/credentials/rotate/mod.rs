@@ -98,7 +98,7 @@ pub(crate) fn prepare(
     // Nobody should change the source for a rotation that would then be refused.
     preconditions::require_all(&input, outdated, has_pending_password, &local.secrets)?;
     let mut plan = rotate(&input)?;
-    plan.begin_with(store::keep_inherited(&local, &[kind]));
+    plan.begin_with(store::keep_inherited(&local, &[kind], true));
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
     if is_unchanged {
         plan.require_permissions()?;

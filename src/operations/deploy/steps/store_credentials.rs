@@ -4,19 +4,23 @@ use crate::engine::create_secret::{self, CreateSecret};
 use crate::engine::{Step, Verb};
 use crate::live::state::Existence;
 use crate::operations::credentials::credentials_secret::CredentialsSecret;
-use crate::operations::credentials::store::{list, write_secrets_file};
+use crate::operations::credentials::store::{keep_inherited, list, write_secrets_file};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::system::secret::SecretKind;
 
 /// The steps that store the secrets in the secrets file, and in mqctl's Secret if that exists.
 pub(crate) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
     let credentials = change.credentials;
+    let mut steps = Vec::new();
+    if change.state.stateful_set.is_none() && change.release.profile.saves_inherited_secrets() {
+        steps.extend(keep_inherited(credentials, &[], false));
+    }
     if !change.state.secret_annotations.exists {
-        return Vec::from_iter(write_secrets_file(credentials, Vec::new(), false));
+        steps.extend(write_secrets_file(credentials, Vec::new(), false));
+        return steps;
     }
 
     // Don't write a running release's secrets into a pipeline's fresh checkout.
-    let mut steps = Vec::new();
     if change.state.stateful_set.is_none() {
         steps.extend(write_secrets_file(credentials, credentials.to_generate(), false));
     }
