@@ -1,4 +1,5 @@
 //! Keeps backups and bundles out of the Git working tree that they're written to.
+#![expect(clippy::disallowed_methods, reason = "I/O boundary: tells files from directories")]
 
 use std::path::Path;
 
@@ -17,7 +18,7 @@ use crate::ui::output;
 /// The rule is needed, and can't be written. A file is then deleted; a directory should be empty.
 pub(crate) fn keep_out(runner: &CommandRunner, path: &Path) -> Result<()> {
     let outcome = add_rule(runner, path);
-    if outcome.is_err() && fs_err::metadata(path)?.is_file() {
+    if outcome.is_err() && path.is_file() {
         atomic_file::remove(path)?;
     }
     outcome.context("nothing was saved; use a directory outside Git, or one that Git ignores")

@@ -176,7 +176,7 @@ fn flatten(name: &str, value: &Value, settings: &mut BTreeMap<String, Value>) {
 fn run(world: &World, update: &Update, flags: &str) -> String {
     let timeout = if flags.contains("--timeout") { "" } else { " --timeout 1s" };
     let line = format!("{} prodmq {flags} --confirm prodmq{timeout}", update.command);
-    world.run(&Vec::from_iter(line.split(' '))).assert_exit(0).to_string()
+    world.run(&line.split(' ').collect::<Vec<_>>()).assert_exit(0).to_string()
 }
 
 #[test]
