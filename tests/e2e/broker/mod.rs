@@ -415,12 +415,12 @@ fn definitions(caller: &Caller<'_>) {
     let policy = |name, pattern| json!({"vhost": "/", "name": name, "pattern": pattern, "definition": {"max-length": 9}});
     let parameter =
         json!({"name": "exact", "value": {"numbers": [104, 105], "none": null, "text": "é 😀"}});
-    let good = json!({"administrator": null, "definitions": {"global_parameters": [parameter], "policies": [policy("good", "^a")]}});
+    let good = json!({"administrator": null, "keepsPasswords": false, "definitions": {"global_parameters": [parameter], "policies": [policy("good", "^a")]}});
     caller.call_twice(Function::ImportDefinitions, good);
     let export = caller.call(Function::ExportDefinitions, json!({}));
     assert!(export["global_parameters"].as_array().unwrap().contains(&parameter), "{export:#}");
 
-    let bad = json!({"administrator": null, "definitions": {"policies": [policy("good", "^a"), policy("bad", "(")]}});
+    let bad = json!({"administrator": null, "keepsPasswords": false, "definitions": {"policies": [policy("good", "^a"), policy("bad", "(")]}});
     caller.assert_fails(Function::ImportDefinitions, bad.clone(), "regular expression");
     assert_eq!(caller.call_twice(Function::FindRefusedDefinition, bad)["position"], 1);
 
@@ -443,7 +443,7 @@ fn each_kind_of_deletion(caller: &Caller<'_>) {
     });
     caller.call_twice(
         Function::ImportDefinitions,
-        json!({"administrator": null, "definitions": definitions}),
+        json!({"administrator": null, "keepsPasswords": false, "definitions": definitions}),
     );
 
     let entries = [
