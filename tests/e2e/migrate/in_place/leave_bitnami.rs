@@ -33,7 +33,7 @@ pub(super) fn follow_the_page(world: &World) {
     let values = json!({
         "auth": {"tls": tls},
         "metrics": {"enabled": true},
-        "service": {"type": "LoadBalancer", "annotations": {"example.com/internal": "true"}},
+        "service": {"type": "LoadBalancer", "annotations": {"networking.gke.io/load-balancer-type": "Internal"}},
     });
     install(world, Family::Bitnami, values);
 
