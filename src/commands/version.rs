@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::helm;
 use crate::kube::{kubectl, version};
+use crate::live::journal;
 use crate::system::process::{CommandOutput, Program};
 use crate::ui::output;
 use crate::ui::page::Table;
@@ -32,6 +33,8 @@ struct Versions {
     /// The built-in chart.
     chart: &'static str,
     chart_digest: String,
+    /// The newest format of the journal that this version reads.
+    journal_format: u64,
     helm: Option<String>,
     kubectl: Option<String>,
 }
@@ -46,7 +49,14 @@ pub(crate) fn run(context: &Context) -> ExitCode {
     let mqctl = env!("CARGO_PKG_VERSION");
     let chart_digest = EmbeddedChart::Builtin.digest();
     if context.json() {
-        let versions = Versions { mqctl, chart: BUILTIN_VERSION, chart_digest, helm, kubectl };
+        let versions = Versions {
+            mqctl,
+            chart: BUILTIN_VERSION,
+            chart_digest,
+            journal_format: journal::FORMAT,
+            helm,
+            kubectl,
+        };
         output::print_json(VersionDocument { versions });
     } else {
         let chart = format!("{BUILTIN_VERSION} ({chart_digest})");

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 /// A new variant also needs an arm in `app::operation_of` that maps the command to it, and one in
 /// `Unfinished::new` that says how to finish it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum OperationKind {
     Install,

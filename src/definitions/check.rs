@@ -2,21 +2,22 @@
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
+use std::mem;
 use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::Value;
 
 use super::content::{invalid, parse, read_document};
-use super::faults::{self, Fault};
+use super::faults::{self, Fault, Weight};
 use super::harm::{CutOff, Harm};
 use super::{
     Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile, Import, KINDS, LeftOut,
-    OtherPasswords, access, position,
+    OtherPasswords, access, keys, position,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{InvalidProfile, Profile};
-use crate::system::yaml::{self, Diagnostic};
+use crate::system::yaml::Diagnostic;
 use crate::text::Text;
 use crate::text::plurals::count;
 use crate::text::printable::one_line;
@@ -28,12 +29,18 @@ const MAX_LISTED: usize = 20;
 pub struct CheckedDefinitions {
     pub(crate) definitions: DefinitionsFile,
     pub(crate) content: Definitions,
-    /// Entries that RabbitMQ would reject, and users that anyone can log in as.
-    pub(crate) errors: Vec<Diagnostic>,
-    warnings: Vec<Diagnostic>,
+    /// Sorted by position.
+    faults: Vec<Located>,
     /// The full `plugins` list to suggest if the definitions need a plugin that the profile doesn't
     /// enable.
     plugins: Option<Vec<String>>,
+}
+
+struct Located {
+    diagnostic: Diagnostic,
+    weight: Weight,
+    /// See [`Fault::unless`].
+    unless: Option<(&'static str, String)>,
 }
 
 impl DefinitionsFile {
@@ -45,6 +52,12 @@ impl DefinitionsFile {
     pub(crate) fn examine(self, profile: &Profile) -> Result<CheckedDefinitions, Failure> {
         let document = read_document(&self.file)?;
         self.examine_document(document, profile)
+    }
+
+    /// What RabbitMQ ignores in the profile's file. Other commands report an unusable one.
+    pub(crate) fn misread_in(profile: &Profile) -> Vec<Diagnostic> {
+        let checked = Self::from_profile(profile).and_then(|file| file.examine(profile).ok());
+        checked.iter().flat_map(|it| it.of_weight(&[Weight::Misread])).cloned().collect()
     }
 
     /// Like `examine`, but for content that hasn't been written to the file yet.
@@ -75,10 +88,8 @@ impl DefinitionsFile {
             (malformed, None)
         };
 
-        let (errors, warnings) = faults.into_iter().partition(|fault| fault.is_error);
         Ok(CheckedDefinitions {
-            errors: locate(errors, &document),
-            warnings: locate(warnings, &document),
+            faults: locate(faults, &document),
             content: self.selected(document),
             definitions: self,
             plugins,
@@ -108,18 +119,66 @@ impl DefinitionsFile {
         if faults.is_empty() {
             return Ok(());
         }
-        Err(failure_with(&self.file, locate(faults, document)))
+        Err(failure_with(
+            &self.file,
+            locate(faults, document).into_iter().map(|it| it.diagnostic).collect(),
+        ))
     }
 }
 
 impl CheckedDefinitions {
+    fn of_weight(&self, weights: &'static [Weight]) -> impl Iterator<Item = &Diagnostic> {
+        self.faults.iter().filter(|it| weights.contains(&it.weight)).map(|it| &it.diagnostic)
+    }
+
+    /// What blocks the import.
+    pub(crate) fn errors(&self) -> impl Iterator<Item = &Diagnostic> {
+        self.of_weight(&[Weight::Error, Weight::Misread])
+    }
+
+    /// Whether [`Self::accept_existing`] could leave no error.
+    pub(crate) fn may_be_acceptable(&self) -> bool {
+        let mut errors =
+            self.faults.iter().filter(|it| matches!(it.weight, Weight::Error | Weight::Misread));
+        errors.all(|fault| fault.unless.is_some())
+    }
+
+    /// Stops objecting to what the brokers already have.
+    pub(crate) fn accept_existing(&mut self, exported: &DefinitionsDocument) {
+        for kind in &KINDS {
+            let existing = LazyCell::new(|| exported.index(kind));
+            self.faults.retain_mut(|fault| {
+                let unless = fault.unless.as_ref().filter(|(key, _)| *key == kind.key);
+                if unless.is_none_or(|(_, name)| existing.find(name).is_empty()) {
+                    return true;
+                }
+                // Nothing is wrong with a reference to such an entry.
+                mem::replace(&mut fault.weight, Weight::Warning) != Weight::Error
+            });
+        }
+    }
+
+    /// For a restore or a rebuild, which must bring back whatever RabbitMQ accepted before.
+    pub(crate) fn accept_as_before(&mut self) {
+        for fault in self.faults.iter_mut().filter(|it| it.weight != Weight::Error) {
+            fault.weight = Weight::Warning;
+        }
+    }
+
+    /// For a repair, which a list that has never been imported must not hold up.
+    pub(crate) fn accept_ignored_lists(&mut self) {
+        for fault in &mut self.faults {
+            if fault.weight == Weight::Misread && fault.unless.is_none() {
+                fault.weight = Weight::Warning;
+            }
+        }
+    }
+
     /// Returns the errors that block the import, or `None` if there are none.
     pub(crate) fn failure(&self) -> Option<Failure> {
-        if self.errors.is_empty() {
-            return None;
-        }
+        self.errors().next()?;
 
-        let failure = failure_with(&self.definitions.file, self.errors.clone());
+        let failure = failure_with(&self.definitions.file, self.errors().cloned().collect());
         let Some(plugins) = &self.plugins else { return Some(failure) };
         let setting = Text::setting(format!("plugins: [{}]", plugins.join(", ")));
         Some(failure.hint(setting.comment("in the profile")))
@@ -127,14 +186,24 @@ impl CheckedDefinitions {
 
     /// Returns one line for each entry that RabbitMQ would accept but that wouldn't work.
     pub(crate) fn warnings(&self) -> Vec<String> {
+        self.lines(&[Weight::Warning])
+    }
+
+    /// Returns one line for each user that the import only creates with the release name.
+    pub(crate) fn weak_passwords(&self) -> Vec<String> {
+        self.lines(&[Weight::Weak])
+    }
+
+    fn lines(&self, weights: &'static [Weight]) -> Vec<String> {
+        let all: Vec<&Diagnostic> = self.of_weight(weights).collect();
         let file = self.definitions.file.display();
         let mut lines = Vec::new();
-        for Diagnostic { position, path, message, .. } in self.warnings.iter().take(MAX_LISTED) {
+        for Diagnostic { position, path, message, .. } in all.iter().take(MAX_LISTED) {
             let line = position.map_or_else(String::new, |(line, _)| format!(":{line}"));
             lines.push(format!("`{file}{line}`: `{path}`: {}", one_line(message)));
         }
-        if self.warnings.len() > MAX_LISTED {
-            let more = count(self.warnings.len() - MAX_LISTED, "more warning");
+        if all.len() > MAX_LISTED {
+            let more = count(all.len() - MAX_LISTED, "more warning");
             lines.push(format!("`{file}`: {more}"));
         }
         lines
@@ -168,6 +237,7 @@ impl CheckedDefinitions {
 
         Ok(Import {
             warnings: self.warnings(),
+            weak_passwords: self.weak_passwords(),
             summary: self.content.summary(),
             access,
             left_out: self.content.left_out,
@@ -183,7 +253,9 @@ impl CheckedDefinitions {
     /// There is something to import, but the file is invalid. The error lists every problem.
     pub(crate) fn import_only(mut self, diff: DefinitionsDiff) -> Result<Option<Import>, Failure> {
         if diff.is_empty() {
-            return Ok(None);
+            // A misspelled list is in no diff.
+            let is_misread = self.of_weight(&[Weight::Misread]).next().is_some();
+            return self.failure().filter(|_| is_misread).map_or(Ok(None), Err);
         }
 
         // A filter that lists every name would do nothing, and would take half as much memory as
@@ -231,14 +303,18 @@ fn failure_with(file: &Path, errors: Vec<Diagnostic>) -> Failure {
 }
 
 /// Adds a line and column to each fault, and sorts by position.
-fn locate(faults: Vec<Fault>, document: &DefinitionsDocument) -> Vec<Diagnostic> {
-    let diagnostics = faults.into_iter().map(|fault| Diagnostic {
-        position: position::find(document.text(), &fault.path),
-        path: readable_path(&fault.path),
-        message: fault.text,
-        is_incomplete: false,
-    });
-    yaml::sorted(diagnostics.collect())
+fn locate(faults: Vec<Fault>, document: &DefinitionsDocument) -> Vec<Located> {
+    let paths: Vec<&str> = faults.iter().map(|fault| fault.path.as_str()).collect();
+    let positions = position::find_all(document, &paths);
+
+    let mut located = Vec::new();
+    for (Fault { path, text, weight, unless }, position) in faults.into_iter().zip(positions) {
+        let diagnostic =
+            Diagnostic { path: readable_path(&path), ..Diagnostic::without_path(position, text) };
+        located.push(Located { diagnostic, weight, unless });
+    }
+    located.sort_by_key(|fault| fault.diagnostic.position);
+    located
 }
 
 /// Turns `queues/3/arguments` into `queues[3].arguments`.
@@ -264,8 +340,21 @@ fn find_malformed_entries(document: &DefinitionsDocument) -> Vec<Fault> {
         }
         for (index, entry) in document.entries(kind.key).enumerate() {
             if let Some(field) = kind.identity.iter().find(|field| !entry[**field].is_string()) {
+                // The field may only be misspelled.
+                let misread =
+                    keys::in_entry(kind, document.entry_text(kind.key, index).unwrap_or_default());
+                for fault in misread.into_iter().filter(|it| it.weight == Weight::Misread) {
+                    faults.push(Fault::error(
+                        format!("{}/{index}/{}", kind.key, fault.path),
+                        fault.text,
+                    ));
+                }
+
                 let text = match *field {
                     "vhost" => missing_vhost.as_str(),
+                    "routing_key" if entry[*field].is_null() => {
+                        r#"missing; use "" if there is none"#
+                    }
                     _ => "expected a string",
                 };
                 faults.push(Fault::error(format!("{}/{index}/{field}", kind.key), text));

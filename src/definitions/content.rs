@@ -82,6 +82,8 @@ pub struct Import {
     pub diff: Option<DefinitionsDiff>,
     /// Warnings about entries that RabbitMQ accepts but that won't work.
     pub warnings: Vec<String>,
+    /// A line for each new user whose password others could guess.
+    pub weak_passwords: Vec<String>,
 }
 
 /// A kind of definition: its key in the file, its singular noun, and the fields that identify an

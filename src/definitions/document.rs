@@ -10,6 +10,7 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
+use super::pairs::Pairs;
 use super::{KINDS, Kind};
 
 /// Definitions in RabbitMQ's JSON format. It does not implement `Debug`, because it contains
@@ -21,6 +22,10 @@ pub struct DefinitionsDocument {
     lists: BTreeMap<String, Vec<Entry>>,
     /// All other fields, such as the broker version.
     pub(super) fields: Map<String, Value>,
+    /// Where the value of each top-level key starts in `text`.
+    offsets: BTreeMap<String, usize>,
+    /// The top-level keys that occur more than once. The last value counts.
+    pub(super) repeated_keys: Vec<String>,
 }
 
 enum Entry {
@@ -51,7 +56,8 @@ impl DefinitionsDocument {
         match serde_json::from_str::<Value>(&text) {
             Ok(_) => Err("expected a JSON object".to_owned()),
             Err(error) => {
-                Err(format!("invalid JSON at line {}, column {}", error.line(), error.column()))
+                let (line, column) = (error.line(), error.column());
+                Err(format!("invalid JSON at line {line}, column {column}{}", cause(&text, &error)))
             }
         }
     }
@@ -59,7 +65,13 @@ impl DefinitionsDocument {
     /// Locates the entries and checks that each one parses.
     fn split(text: &str) -> serde_json::Result<Self> {
         let mut document = Self::default();
-        for (key, value) in serde_json::from_str::<BTreeMap<String, &RawValue>>(text)? {
+        // A `RawValue` borrows from the text, so the pointers give its offset.
+        let offset = |value: &RawValue| value.get().as_ptr().addr() - text.as_ptr().addr();
+
+        for (key, value) in serde_json::from_str::<Pairs<'_>>(text)?.0 {
+            if document.offsets.insert(key.clone(), offset(value)).is_some() {
+                document.repeated_keys.push(key.clone());
+            }
             if !value.get().starts_with('[') || KINDS.iter().all(|kind| kind.key != key) {
                 document.fields.insert(key, serde_json::from_str(value.get())?);
                 continue;
@@ -68,8 +80,7 @@ impl DefinitionsDocument {
             let mut list = Vec::new();
             for entry in serde_json::from_str::<Vec<&RawValue>>(value.get())? {
                 serde_json::from_str::<Value>(entry.get())?;
-                // A `RawValue` borrows from the text, so the pointers give its offset.
-                let start = entry.get().as_ptr().addr() - text.as_ptr().addr();
+                let start = offset(entry);
                 list.push(Entry::Unchanged(start..start + entry.get().len()));
             }
             document.lists.insert(key, list);
@@ -80,6 +91,19 @@ impl DefinitionsDocument {
     /// Returns the original JSON.
     pub(super) fn text(&self) -> &str {
         &self.text
+    }
+
+    /// An entry as it's written in the file.
+    pub(super) fn entry_text(&self, kind: &str, index: usize) -> Option<&str> {
+        match self.list(kind).get(index)? {
+            Entry::Unchanged(range) => Some(&self.text[range.clone()]),
+            Entry::Changed(_) => None,
+        }
+    }
+
+    /// Where a top-level key's value starts, or 0 if there's no such key.
+    pub(super) fn offset_of(&self, key: &str) -> usize {
+        self.offsets.get(key).copied().unwrap_or_default()
     }
 
     /// Returns the version of the broker that exported the definitions.
@@ -144,6 +168,21 @@ impl DefinitionsDocument {
     pub(crate) fn to_map(&self) -> Map<String, Value> {
         let lists = self.lists.keys().map(|kind| (kind.clone(), self.entries(kind).collect()));
         self.fields.clone().into_iter().chain(lists).collect()
+    }
+}
+
+/// Names the mistakes that an editor doesn't make obvious.
+fn cause(text: &str, error: &serde_json::Error) -> &'static str {
+    let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
+    match line.as_bytes().get(error.column().saturating_sub(1)) {
+        _ if error.is_eof() => ": the file ends too early",
+        _ if text.contains('\0') => ": if the file is UTF-16, save it as UTF-8",
+        _ if error.to_string().starts_with("trailing comma") => ": remove the comma before it",
+        Some(b'/' | b'#') => ": JSON has no comments",
+        Some(byte) if !byte.is_ascii() => {
+            ": it has a typographic quote or an invisible character there"
+        }
+        _ => "",
     }
 }
 

@@ -1,16 +1,15 @@
-//! Finds the problems in a definitions file before it reaches a broker. Entries that RabbitMQ would
-//! reject, and users that anyone can log in as, are errors. Entries that import but won't work are
-//! warnings.
+//! Finds the problems in a definitions file before it reaches a broker.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::diff::pairs;
 use super::document::text_field;
+use super::keys::{self, Repetitions};
 use super::known::{self, Support};
 use super::left_out::{ImportFilter, ImportPurpose, Reason, is_built_in};
-use super::{DefinitionsDocument, KINDS, users};
+use super::{DefinitionsDocument, KINDS, Kind, users};
 use crate::chart::ChartRef;
 use crate::profile::Profile;
 use crate::profile::default_queue_type::DefaultQueueType;
@@ -20,21 +19,53 @@ use crate::rabbitmq::versions::{Series, Version};
 use crate::system::secret::placeholder::variables_in;
 use crate::system::yaml::walk;
 
+/// Locating a fault parses its entry again.
+const MAX_PER_ENTRY: usize = 20;
+
 /// A problem and the path to the offending value, such as `queues/3/arguments`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Fault {
     pub(super) path: String,
     pub(super) text: String,
-    pub(super) is_error: bool,
+    pub(super) weight: Weight,
+    /// An entry that makes this harmless if the brokers already have it.
+    pub(super) unless: Option<(&'static str, String)>,
+}
+
+/// Most serious first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Weight {
+    /// RabbitMQ would reject the entry.
+    Error,
+    /// RabbitMQ would import something else than the author meant.
+    Misread,
+    /// Others could guess the password, so the import needs the release name.
+    Weak,
+    /// The entry imports, but won't work.
+    Warning,
 }
 
 impl Fault {
+    pub(super) fn new(weight: Weight, path: impl Into<String>, text: impl Into<String>) -> Self {
+        Self { path: path.into(), text: text.into(), weight, unless: None }
+    }
+
     pub(super) fn error(path: impl Into<String>, text: impl Into<String>) -> Self {
-        Self { path: path.into(), text: text.into(), is_error: true }
+        Self::new(Weight::Error, path, text)
     }
 
     pub(super) fn warning(path: impl Into<String>, text: impl Into<String>) -> Self {
-        Self { path: path.into(), text: text.into(), is_error: false }
+        Self::new(Weight::Warning, path, text)
+    }
+
+    /// Places a fault that was found in one entry.
+    fn in_entry(self, kind: &Kind, index: usize, entry: &Value) -> Self {
+        let is_about_meaning = matches!(self.weight, Weight::Misread | Weight::Weak);
+        Self {
+            path: format!("{}/{index}/{}", kind.key, self.path),
+            unless: is_about_meaning.then(|| (kind.key, kind.describe(entry))),
+            ..self
+        }
     }
 }
 
@@ -89,7 +120,8 @@ pub(super) fn find(
 
 impl<'a> Checker<'a> {
     fn run(&mut self) {
-        self.check_users();
+        self.faults.extend(keys::in_header(self.content));
+        self.check_entries();
         self.check_virtual_hosts();
         self.check_permissions("permissions");
         self.check_permissions("topic_permissions");
@@ -135,13 +167,44 @@ impl<'a> Checker<'a> {
     /// because RabbitMQ might accept the value.
     fn refused(&mut self, path: String, text: String) {
         let is_error = self.version.is_some_and(|version| version.0 <= known::NEWEST);
-        self.faults.push(Fault { path, text, is_error });
+        if is_error { self.error(path, text) } else { self.warn(path, text) }
     }
 
-    fn check_users(&mut self) {
-        for (index, user) in self.imported("users") {
-            for fault in users::faults(&user, self.content.version()) {
-                self.faults.push(Fault { path: format!("users/{index}/{}", fault.path), ..fault });
+    /// Reports a reference to a user or a virtual host that the brokers may have.
+    fn missing(&mut self, path: String, text: String, key: &'static str, name: &str) {
+        let kind = KINDS.iter().find(|kind| kind.key == key);
+        let unless = kind.map(|kind| (key, kind.describe(&json!({"name": name}))));
+        self.faults.push(Fault { unless, ..Fault::error(path, text) });
+    }
+
+    /// The checks that look at one entry at a time.
+    fn check_entries(&mut self) {
+        let content = self.content;
+        let is_export = content.version().is_some();
+        let default_types = self.default_queue_types();
+
+        for kind in &KINDS {
+            let mut repetitions = Repetitions::new();
+            for (index, entry) in self.imported(kind.key) {
+                let mut faults =
+                    keys::in_entry(kind, content.entry_text(kind.key, index).unwrap_or_default());
+                faults.extend(repetitions.add(kind, &entry));
+                match kind.key {
+                    "users" => faults.extend(users::faults(&entry, content.version())),
+                    "vhosts" if !is_export => faults.extend(keys::in_vhost(&entry)),
+                    "exchanges" if !is_export => faults.extend(keys::in_exchange(&entry)),
+                    "queues" => {
+                        let default_type = default_types.get(text_field(&entry, "vhost"));
+                        let default_type =
+                            default_type.map_or(self.likely_queue_type, String::as_str);
+                        faults.extend(keys::in_queue(&entry, default_type, is_export));
+                    }
+                    _ => {}
+                }
+
+                faults.sort_by_key(|fault| fault.weight);
+                faults.truncate(MAX_PER_ENTRY);
+                self.faults.extend(faults.into_iter().map(|it| it.in_entry(kind, index, &entry)));
             }
         }
     }
@@ -156,7 +219,7 @@ impl<'a> Checker<'a> {
                 if vhost != "/" && !vhosts.contains(vhost) {
                     let text =
                         format!("virtual host `{vhost}` is not in the file; add it to `vhosts`");
-                    self.error(format!("{}/{index}/vhost", kind.key), text);
+                    self.missing(format!("{}/{index}/vhost", kind.key), text, "vhosts", vhost);
                 }
             }
         }
@@ -171,7 +234,7 @@ impl<'a> Checker<'a> {
                     "user `{user}` is not in the file; add it to `users`, or remove the \
                      permission"
                 );
-                self.error(format!("{kind}/{index}/user"), text);
+                self.missing(format!("{kind}/{index}/user"), text, "users", user);
             }
         }
     }
@@ -463,7 +526,7 @@ impl<'a> Checker<'a> {
                 let text = format!(
                     "{subject} requires the plugin `{plugin}`, which the profile does not enable"
                 );
-                self.faults.push(Fault { path, text, is_error: self.lists_plugins });
+                if self.lists_plugins { self.error(path, text) } else { self.warn(path, text) }
             }
             Support::Added(since) => {
                 let text = format!("{subject}: `{word}` requires RabbitMQ {since} or later");

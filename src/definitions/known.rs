@@ -138,6 +138,12 @@ const ARGUMENTS: [(&str, &[&str], Since); 28] = [
     ("x-stream-initial-offset", &[STREAM], &[v(4, 4, 0)]),
 ];
 
+/// The queue arguments that RabbitMQ acts on.
+pub(super) fn queue_arguments() -> impl Iterator<Item = &'static str> {
+    let for_all_types = ["x-queue-type", "x-max-length-bytes"];
+    ARGUMENTS.iter().map(|(name, ..)| *name).chain(for_all_types)
+}
+
 const FEDERATION: Support =
     Support::Plugin { provider: LinkKind::Federation.plugin(), plugin: "rabbitmq_federation" };
 const SHOVEL: Support = plugin(LinkKind::Shovel.plugin());

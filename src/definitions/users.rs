@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::document::text_field;
-use super::faults::Fault;
+use super::faults::{Fault, Weight};
 use crate::rabbitmq::well_known_passwords::{self, HashFault};
 use crate::system::secret::placeholder;
 use crate::text::Command;
@@ -51,12 +51,13 @@ fn password_fault(user: &Value, version: Option<&str>, who: &str, name: &str) ->
 
     if let Some(known) = well_known_passwords::known(user, version) {
         let text = format!("anyone can log in as {who}: {known}; {FIX} instead");
-        return Some(Fault::error("name", text));
+        return Some(Fault::new(Weight::Weak, "name", text));
     }
     if user["password"].as_str().is_some_and(placeholder::is_unexpanded_committed_password) {
-        let text =
-            format!("the password for {who} is a placeholder, which mqctl doesn't expand; {FIX}");
-        return Some(Fault::error("password", text));
+        let text = format!(
+            "the password for {who} looks like a placeholder, which mqctl doesn't expand; {FIX}"
+        );
+        return Some(Fault::new(Weight::Weak, "password", text));
     }
 
     let change_password = Command::new(["rabbitmqctl", "change_password", name]);

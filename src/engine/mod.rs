@@ -45,6 +45,7 @@ pub(crate) use verb::Verb;
 pub(crate) mod absent;
 mod admission;
 pub(crate) mod backlog;
+mod backup_job;
 mod baselines;
 pub(crate) mod chart_review;
 mod comparison;

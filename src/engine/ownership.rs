@@ -3,7 +3,7 @@
 
 use anyhow::Result;
 
-use super::{Action, Plan, Step};
+use super::{Action, Danger, Impact, Plan, Step};
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::error::code::ErrorCode;
@@ -38,7 +38,11 @@ pub(super) fn replace_old_labels(context: &Context, plan: &Plan) {
     // If another tool deploys the chart, mqctl may never have anything else to change.
     let is_due = changes_release || context.operation == Some(OperationKind::InstallWithoutChart);
 
-    if is_due && plan.owners.has_old_labels(&plan.target) {
+    // Relabeling changes the journal's version, and a damaged one can't be read again.
+    let discards_journal =
+        plan.steps.iter().any(|step| step.impact == Impact::Destructive(Danger::DiscardsJournal));
+
+    if is_due && !discards_journal && plan.owners.has_old_labels(&plan.target) {
         // The old labels still work, so a failure is no reason to hold up the plan.
         context.tools.run(&kubectl::replace_old_labels(&plan.target)).ok();
     }

@@ -17,8 +17,8 @@ use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, TaskOutput};
 use super::roll_call::RollCall;
 use super::{
-    Impact, Plan, PlanRun, StepId, backlog, chart_review, fallback, gitops, guard, health,
-    kept_secrets, old_passwords, outdated, ownership, run,
+    Impact, Plan, PlanRun, StepId, backlog, backup_job, chart_review, fallback, gitops, guard,
+    health, kept_secrets, old_passwords, outdated, ownership, run,
 };
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -211,6 +211,7 @@ impl Context {
             backlog::add_to(&mut plan, prediction);
         }
         old_passwords::add_to(self, &mut plan, &holders);
+        backup_job::check(self, &mut plan)?;
         chart_review::add_to(self, &mut plan)?;
         Ok(plan)
     }

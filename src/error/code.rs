@@ -126,6 +126,7 @@ error_codes! {
     DiskAlarm = "DISK-ALARM",
     Ephemeral = "EPHEMERAL",
     NodeName = "NODE-NAME",
+    Misread = "MISREAD",
     WeakPassword = "WEAK-PASSWORD",
     TwoNodes = "TWO-NODES",
     Retention = "RETENTION",

@@ -27,6 +27,7 @@ pub mod manifest_diff;
 pub mod privileges;
 pub mod record;
 pub mod record_secrets;
+pub(crate) mod record_size;
 pub mod removed_apis;
 pub(crate) mod review;
 pub(crate) mod value_flags;

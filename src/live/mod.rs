@@ -17,6 +17,7 @@ pub mod failed_read;
 pub mod install_options;
 pub mod journal;
 pub(crate) mod logs;
+pub(crate) mod misread;
 pub(crate) mod mounted_files;
 pub mod nodes;
 pub(crate) mod observe;

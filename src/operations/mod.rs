@@ -2,6 +2,7 @@
 //! plan, or part of one. A module may only import from the ones listed after it, which is enforced
 //! by a test.
 //!
+//! - `stored_shapes`: a test that ties each stored format to its number
 //! - `migration`: moves messages to a second release
 //! - `chart_switch`: moves a release to the built-in chart in place
 //! - `restore`: replaces a release with a backup
@@ -33,3 +34,6 @@ pub mod recovery;
 pub mod reinstall;
 pub mod restore;
 pub(crate) mod rollback;
+
+#[cfg(test)]
+mod stored_shapes;

@@ -32,7 +32,10 @@ impl Profile {
                     && !is_or_refers_to_secret(text);
                 settings.advanced = is_literal.then(|| text.to_owned());
             } else if !CONDITION.is_match(text) {
-                let lines = conf::settings(text).filter(is_well_formed);
+                // A broker never has a misread line's value, however often it restarts.
+                let clear =
+                    text.lines().filter(|line| !self.misread.iter().any(|it| it.is_in(line)));
+                let lines = clear.filter_map(conf::setting).filter(is_well_formed);
                 settings.lines.extend(lines.map(|it| (it.key.to_owned(), it.value.to_owned())));
             }
         }

@@ -41,6 +41,7 @@ pub mod exposure;
 mod file;
 pub mod helm;
 pub(crate) mod listeners;
+pub mod misread;
 pub mod parse;
 pub(crate) mod ports;
 mod rehearsal;

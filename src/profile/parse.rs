@@ -6,7 +6,9 @@ use super::errors::Diagnostics;
 use super::file::layers::{EXTENDS, Layers};
 use super::validate::placeholders;
 use super::validate::raw::RawProfile;
-use super::{ChartLookupFn, InvalidProfile, LoadError, Profile, ProfileText, validate};
+use super::{
+    ChartLookupFn, InvalidProfile, LoadError, Profile, ProfileText, misread, record, validate,
+};
 use crate::chart::{ChartRequest, LookupError};
 use crate::rabbitmq::users::ApplicationUser;
 use crate::system::yaml;
@@ -51,8 +53,11 @@ pub fn read_with(text: &str, path: &Path, lookup: ChartLookupFn<'_>) -> Result<P
 
     // Report a failed lookup only if the profile is otherwise valid.
     match (profile, errors.chart_error.take()) {
-        (Some(profile), None) if errors.is_empty() => {
-            Ok(Profile { text: ProfileText(text.to_owned()), ..profile })
+        (Some(mut profile), None) if errors.is_empty() => {
+            profile.text = ProfileText(text.to_owned());
+            profile.misread = misread::find(&document, &profile.image.tag);
+            profile.warnings.extend(record::size_warning(&profile));
+            Ok(profile)
         }
         (_, Some(error)) if errors.is_empty() => Err(LoadError::ChartLookup(error)),
         (profile, _) => {
@@ -73,9 +78,11 @@ fn read_merged(
         return Err(InvalidProfile::new(path, lost).into());
     }
 
-    let mut profile = read_with(&yaml::block(&layers.merged(), 0), path, lookup);
-    if let Err(LoadError::Invalid(error)) = &mut profile {
-        layers.relocate(&mut error.errors);
+    let mut profile = read_with(&layers.merged_text(), path, lookup);
+    match &mut profile {
+        Ok(profile) => profile.misread = layers.misread(&profile.image.tag),
+        Err(LoadError::Invalid(error)) => layers.relocate(&mut error.errors),
+        Err(_) => {}
     }
     profile
 }

@@ -10,8 +10,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use super::Profile;
+use crate::error::Failure;
 use crate::system::secret::{SecretKind, SecretStore};
-use crate::system::secrets_file::{read_file, secrets_file_path};
+use crate::system::secrets_file::{read_file, require_extension, secrets_file_path};
 use crate::system::sops;
 
 pub(crate) struct SecretsFiles {
@@ -53,6 +54,11 @@ impl SecretsFiles {
     /// The file that's read first. It may not exist if there is no other.
     pub(crate) fn nearest(&self) -> &Path {
         self.shared.as_ref().filter(|_| !is_present(&self.own)).unwrap_or(&self.own)
+    }
+
+    /// For a command that would otherwise generate other secrets than the ones in a `.yml` file.
+    pub(crate) fn require_extension(&self) -> Result<(), Failure> {
+        self.shared.iter().chain([&self.own]).try_for_each(|file| require_extension(file))
     }
 
     /// Returns all secrets, and which credentials only the shared file has.

@@ -11,6 +11,7 @@ use super::backup::BackupSettings;
 use super::discovered::Discovered;
 use super::exemptions::{Exemptions, ExpendableQueues};
 use super::exposure::Exposure;
+use super::misread::Misreading;
 use super::shortcuts::Shortcut;
 use super::tls::CertificateOptions;
 use super::{ProfileText, RestoredObjects};
@@ -68,6 +69,8 @@ pub struct Profile {
     pub doctor: Exemptions,
     pub backup: BackupSettings,
     pub warnings: Vec<Warning>,
+    /// The text that wouldn't have the intended effect.
+    pub misread: Vec<Misreading>,
     /// Set if the profile was derived from the cluster instead of read from a file.
     pub discovered: Option<Box<Discovered>>,
     /// For a rehearsal, the production namespace. Settings that would affect production have been

@@ -92,6 +92,7 @@ pub(crate) struct StartStage<'a> {
 
 /// A broker's description of its data. The backup fills in the rest when it copies that data.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct BrokerCopy {
     pub(crate) pod: String,
@@ -124,6 +125,7 @@ pub(crate) struct BrokerCopy {
 
 /// A shovel or a federation upstream.
 #[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Link {
     pub(crate) plugin: LinkKind,
     pub(crate) name: String,

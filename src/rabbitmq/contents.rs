@@ -23,6 +23,7 @@ pub(crate) struct Contents {
 
 /// What the volumes say about their own history.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Database {
     /// A hash of the ID that RabbitMQ generates when it creates a cluster.
@@ -32,6 +33,7 @@ pub(crate) struct Database {
 }
 
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DurableQueue {
     pub(crate) traits: QueueTraits,
@@ -60,6 +62,7 @@ impl DurableQueue {
 }
 
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings of a queue")]
 pub(crate) struct QueueTraits {
@@ -80,6 +83,7 @@ pub(crate) struct QueueTraits {
 
 /// One broker's counters since it booted.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct BrokerActivity {
     /// Identifies the broker and its boot.
@@ -98,6 +102,7 @@ pub(crate) struct BrokerActivity {
 
 /// RabbitMQ counts expired messages only per queue type.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Expired {
     #[serde(rename = "type")]
@@ -107,6 +112,7 @@ pub(crate) struct Expired {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(from = "Columns", into = "Columns")]
 pub(crate) struct ByQueue(pub(crate) BTreeMap<QueueName, u64>);
 
@@ -177,6 +183,7 @@ struct Counts {
 }
 
 #[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Columns {
     vhosts: Vec<String>,
     names: Vec<String>,

@@ -38,6 +38,7 @@ pub(crate) struct MessageCounts {
 
 /// Where a dead-letter exchange and a routing key lead.
 #[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Route {
     pub(crate) vhost: String,
@@ -48,6 +49,7 @@ pub(crate) struct Route {
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts from the broker")]
 pub(crate) struct CountedQueue {

@@ -80,6 +80,7 @@ pub enum Detail {
     Accounts,
     Names,
     DeclaredPlugins,
+    OpenUsers,
 }
 
 /// What to ask a broker in addition to its usual status.
@@ -111,6 +112,9 @@ impl StatusQuery {
         let mut input = json!({"username": username, "details": self.details});
         if self.details.contains(&Detail::Largest) {
             input["largest"] = queue_report::LARGEST.into();
+        }
+        if self.details.contains(&Detail::OpenUsers) {
+            input["guesses"] = json!(well_known_passwords::DEFAULTS[..]);
         }
 
         let mut call = Function::ReadStatus.with(input);
@@ -283,6 +287,10 @@ pub struct BrokerStatus {
     #[serde(skip_serializing)]
     #[schemars(skip)]
     pub declared_plugins: Option<setup::DeclaredPlugins>,
+    /// The users with a guessable password. Only with [`Detail::OpenUsers`].
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    pub open_users: Option<Vec<String>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]

@@ -104,6 +104,7 @@ pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, strum::Display)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub(crate) enum LinkKind {

@@ -39,6 +39,7 @@ fn with_password(input: Value, secrets: &SecretStore) -> Call<Option<ServiceLeve
 
 /// One broker's measurements. The broker caps the length of each list and name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ServiceLevel {
     pub(crate) version: String,
@@ -83,6 +84,7 @@ impl ServiceLevel {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Resource {
     /// Used memory, or free disk space.
@@ -95,6 +97,7 @@ pub(crate) struct Resource {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Listener {
     pub(crate) port: u16,
     /// RabbitMQ's name for it, such as `mqtt/ssl` or `http/prometheus`.
@@ -114,6 +117,7 @@ impl Listener {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Login {
     pub(crate) reached: LoginStage,
     /// `None` if the test stopped of its own accord, as it does during an alarm.
@@ -122,6 +126,7 @@ pub(crate) struct Login {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum LoginStage {
     Nothing,
@@ -132,6 +137,7 @@ pub(crate) enum LoginStage {
 
 /// How an application logs in. Only the brokers interpret the private fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Client {
     pub(crate) user: String,
@@ -145,12 +151,14 @@ pub(crate) struct Client {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct RefusedClient {
     pub(crate) client: Client,
     pub(crate) refusal: Refusal,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Refusal {
     /// `None` for a malfunction, which nobody can intend.
     pub(crate) restriction: Option<Restriction>,
@@ -161,6 +169,7 @@ pub(crate) struct Refusal {
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::VariantArray,
 )]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Restriction {
     Backends,
@@ -174,6 +183,7 @@ pub(crate) enum Restriction {
 
 /// What a change is meant to end.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Intended {
     pub(crate) ports: BTreeSet<u16>,

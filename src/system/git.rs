@@ -1,10 +1,11 @@
 //! Builds Git commands, parses their output and finds missing `.gitignore` rules. Nothing here
 //! spawns a process.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 
 use super::input_file;
 use super::process::{CommandOutput, CommandSpec, Program};
@@ -96,10 +97,21 @@ pub(crate) fn ancestor_dirs(file: &Path) -> Vec<PathBuf> {
     }
 }
 
+/// Reads a `.gitignore`, which may not exist. It isn't decoded like other files, because Git
+/// doesn't decode it either: a rule in UTF-16 has no effect.
+pub(super) fn read_rules(file: &Path) -> Result<String> {
+    let bytes = match input_file::read(file, input_file::Kind::Settings) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(String::new()),
+        bytes => bytes.map_err(|error| input_file::named(file, &error))?,
+    };
+    String::from_utf8(bytes.to_vec())
+        .map_err(|_| anyhow!("Git can't read `{}`; save it as UTF-8", file.display()))
+}
+
 /// Returns the contents of a `.gitignore` file with the secrets rule added, or `None` if the rule
 /// is already there.
 pub(crate) fn missing_gitignore_rule(file: &Path) -> Result<Option<String>> {
-    let mut text = input_file::read_if_present(file)?.unwrap_or_default().to_string();
+    let mut text = read_rules(file)?;
     if text.lines().any(|line| line.trim() == RULE) {
         return Ok(None);
     }

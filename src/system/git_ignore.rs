@@ -6,9 +6,9 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail};
 
 use super::atomic_file::{self, Readers};
+use super::git;
 use super::pattern::pattern;
 use super::process::CommandRunner;
-use super::{git, input_file};
 use crate::ui::output;
 
 /// Adds a rule for this file or directory to the `.gitignore` beside it, unless Git ignores it
@@ -32,7 +32,7 @@ fn add_rule(runner: &CommandRunner, path: &Path) -> Result<()> {
 
     let rule = rule_for(&path.file_name().unwrap_or_default().to_string_lossy());
     let rules = path.with_file_name(".gitignore");
-    let old = input_file::read_if_present(&rules)?.unwrap_or_default();
+    let old = git::read_rules(&rules)?;
     let is_ignored = match runner.run(&git::check_ignore(&path)).map(|reply| reply.code) {
         Ok(Some(0)) => true,
         Ok(Some(1)) => false,
@@ -47,7 +47,7 @@ fn add_rule(runner: &CommandRunner, path: &Path) -> Result<()> {
     }
 
     let separator = if old.is_empty() || old.ends_with('\n') { "" } else { "\n" };
-    atomic_file::write(&rules, &format!("{}{separator}{rule}\n", old.as_str()), Readers::Umask)?;
+    atomic_file::write(&rules, &format!("{old}{separator}{rule}\n"), Readers::Umask)?;
     output::print_status(format!(
         "Added `{rule}` to {} to keep secrets out of Git",
         rules.display()

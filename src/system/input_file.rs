@@ -1,15 +1,18 @@
 //! Reads user-specified files. Every read has a size limit and a timeout, because a pipe, a device
 //! or an unresponsive network mount could hang mqctl or exhaust its memory.
 
+use std::borrow::Cow;
 use std::fs::File;
-use std::io::{Error, ErrorKind, Read as _, Result};
+use std::io::{Error, ErrorKind, Read, Result};
 use std::os::fd::AsFd as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
 use zeroize::Zeroizing;
+
+use super::yaml::position_after;
 
 /// Allows for a network mount that takes a few seconds to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,19 +25,36 @@ static READING: AtomicUsize = AtomicUsize::new(0);
 pub(crate) enum Kind {
     /// A file with a password, an Erlang cookie, or both.
     Secrets,
-    /// A kubeconfig, chart file or `.gitignore`.
+    Profile,
+    /// A values file, kubeconfig, chart file or `.gitignore`.
     Settings,
+    /// A backup's manifest, which takes about 200 bytes per queue, or its attachments.
+    Backup,
+    /// Text for `explain`.
+    Log,
     /// A full RabbitMQ definitions export.
     Definitions,
 }
 
 impl Kind {
-    fn limit_in_mib(self) -> u64 {
-        match self {
-            Self::Secrets => 1,
+    /// In bytes. `docs/reference/limits.md` lists these.
+    pub(crate) const fn limit(self) -> u64 {
+        let mebibytes = match self {
+            Self::Secrets | Self::Profile => 1,
             Self::Settings => 16,
+            Self::Backup => 64,
+            Self::Log => 128,
             Self::Definitions => 256,
+        };
+        mebibytes << 20
+    }
+
+    fn require_within(self, size: u64) -> Result<()> {
+        if size > self.limit() {
+            let message = format!("larger than {} MiB", self.limit() >> 20);
+            return Err(Error::new(ErrorKind::FileTooLarge, message));
         }
+        Ok(())
     }
 }
 
@@ -43,28 +63,40 @@ impl Kind {
 /// # Errors
 /// `read_start` fails, or the file exceeds the size limit for its kind.
 pub(crate) fn read(path: &Path, kind: Kind) -> Result<Zeroizing<Vec<u8>>> {
-    within_limit(kind, |limit| read_start(path, limit))
+    let file = path.to_owned();
+    kind.require_within(with_timeout(move || regular_size(&file))?)?;
+
+    // It may have grown since.
+    let bytes = read_start(path, kind.limit() + 1)?;
+    kind.require_within(bytes.len() as u64)?;
+    Ok(bytes)
 }
 
-fn within_limit(
-    kind: Kind,
-    read_up_to: impl FnOnce(u64) -> Result<Zeroizing<Vec<u8>>>,
-) -> Result<Zeroizing<Vec<u8>>> {
-    let largest = kind.limit_in_mib() << 20;
-    let bytes = read_up_to(largest + 1)?;
-    if bytes.len() as u64 > largest {
-        let message = format!("larger than {} MiB", kind.limit_in_mib());
-        return Err(Error::new(ErrorKind::FileTooLarge, message));
-    }
+/// Reads all of a stream that holds no secret worth wiping, without a timeout.
+pub(crate) fn read_stream(stream: impl Read, kind: Kind) -> Result<Vec<u8>> {
+    // Reading one byte more would double the buffer.
+    let mut stream = stream.take(kind.limit());
+    let mut bytes = Vec::new();
+    stream.read_to_end(&mut bytes)?;
+
+    let beyond = stream.into_inner().read(&mut [0])?;
+    kind.require_within((bytes.len() + beyond) as u64)?;
     Ok(bytes)
+}
+
+/// The only way from a user's bytes to text: UTF-8, unless a byte order mark says UTF-16. The mark
+/// is dropped. Also returns whether any malformed bytes had to be replaced.
+pub(crate) fn decode(bytes: &[u8]) -> (Cow<'_, str>, bool) {
+    let (text, _encoding, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    (text, is_malformed)
 }
 
 /// Reads a whole text file.
 ///
 /// # Errors
-/// `read` fails, or the file isn't valid UTF-8.
+/// `read` fails, or the text is malformed.
 pub(crate) fn read_text(path: &Path, kind: Kind) -> Result<Zeroizing<String>> {
-    into_text(read(path, kind)?)
+    to_text(&read(path, kind)?)
 }
 
 /// Like `read_text`, for input that is read only once and can therefore come from a pipe.
@@ -77,15 +109,23 @@ pub(crate) fn read_file_or_pipe(path: &Path, kind: Kind) -> Result<Zeroizing<Str
         }
         File::open(file)
     };
-    into_text(within_limit(kind, |limit| read_into(Zeroizing::default(), open, limit))?)
+    let bytes = read_into(Zeroizing::default(), open, kind.limit() + 1)?;
+    kind.require_within(bytes.len() as u64)?;
+    to_text(&bytes)
 }
 
-fn into_text(mut bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<String>> {
-    // Validate first, because a `String::from_utf8` error would drop the bytes without zeroizing
-    // them.
-    std::str::from_utf8(&bytes)
-        .map_err(|_| Error::new(ErrorKind::InvalidData, "not UTF-8 text"))?;
-    Ok(Zeroizing::new(String::from_utf8(std::mem::take(&mut *bytes)).unwrap_or_default()))
+/// # Errors
+/// The text is malformed. The error gives the position, but never quotes the text.
+pub(crate) fn to_text(bytes: &[u8]) -> Result<Zeroizing<String>> {
+    let (text, is_malformed) = decode(bytes);
+    let text = Zeroizing::new(text.into_owned());
+    if !is_malformed {
+        return Ok(text);
+    }
+
+    let (line, column) = position_after(text.split('\u{fffd}').next().unwrap_or_default());
+    let message = format!("not UTF-8 at line {line}, column {column}; save the file as UTF-8");
+    Err(Error::new(ErrorKind::InvalidData, message))
 }
 
 /// Reads a small text file; `None` if it does not exist.
@@ -95,6 +135,13 @@ pub(crate) fn read_if_present(path: &Path) -> Result<Option<Zeroizing<String>>> 
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(named(path, &error)),
     }
+}
+
+/// The `.yml` file that someone probably meant, if this `.yaml` file doesn't exist.
+#[expect(clippy::disallowed_methods, reason = "I/O boundary: looks for a misnamed file")]
+pub(crate) fn misnamed(path: &Path) -> Option<PathBuf> {
+    let other = path.with_extension("yml");
+    (!path.exists() && other.is_file()).then_some(other)
 }
 
 /// Adds the file name to an error.

@@ -73,6 +73,15 @@ pub fn read_file(path: &Path) -> Result<SecretStore> {
     })
 }
 
+/// Refuses to take a secrets file for absent if it only has the wrong extension.
+pub(crate) fn require_extension(path: &Path) -> Result<(), Failure> {
+    let Some(misnamed) = input_file::misnamed(path) else { return Ok(()) };
+    let message =
+        format!("mqctl doesn't read `{}`; the name must end in `.yaml`", misnamed.display());
+    let rename = Command::new(["mv"]).path(&misnamed).path(path);
+    Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(rename))
+}
+
 /// Reads a file that contains secrets, if it exists, decrypting it with SOPS if needed.
 ///
 /// # Errors
@@ -133,7 +142,7 @@ fn parse_file(text: &str) -> Result<SecretStore, String> {
     let Value::Object(map) = &document.value else {
         return Err("expected the keys `erlangCookie` and `password`".to_owned());
     };
-    reject_references(&document, text)?;
+    reject_references(&document)?;
 
     for (key, value) in map {
         let place = position_prefix(document.place(&[key.as_str()]));
@@ -159,6 +168,11 @@ fn parse_file(text: &str) -> Result<SecretStore, String> {
         let Some(secret) = value.as_str().and_then(Secret::new) else {
             return Err(format!("{place}`{key}`: expected a non-empty string in quotes"));
         };
+        if document.is_folded(&[key]) && secret.reveal().contains(' ') {
+            return Err(format!(
+                "{place}`{key}`: YAML joins the next line to it; write it on one line"
+            ));
+        }
         if let Some(problem) = secret.validation_error(kind) {
             return Err(format!("{place}`{key}`: {problem}"));
         }
@@ -188,28 +202,22 @@ fn parse_users(entries: &Value) -> Option<SecretValues> {
 
 /// Rejects references that another tool should have resolved, because the brokers would use the
 /// reference itself as the secret.
-fn reject_references(document: &yaml::Document, text: &str) -> Result<(), String> {
+fn reject_references(document: &yaml::Document) -> Result<(), String> {
     let mut refused = Vec::new();
     for key in SecretKind::BOTH.map(SecretKind::key) {
         if let Some(source) = document.value[key].as_str().and_then(source_instead)
-            && !text.contains(&literal_mark(key))
+            && !document.is_literal(key)
         {
             let place = position_prefix(document.place(&[key]));
             refused.push(format!(
                 "{place}`{key}`: mqctl does not expand references or variables here; delete \
                  the line and add `credentials: {{{key}: {source}}}` to the profile, or end it \
                  with `{}` if that's the real value",
-                literal_mark(key)
+                yaml::literal_mark(key)
             ));
         }
     }
     if refused.is_empty() { Ok(()) } else { Err(refused.join("\n")) }
-}
-
-/// The comment on a secret that only looks like a variable. It names the key, because SOPS moves
-/// comments to a line of their own.
-fn literal_mark(key: &str) -> String {
-    format!("# literal {key}")
 }
 
 fn position_prefix(place: Option<yaml::Position>) -> String {
@@ -231,8 +239,10 @@ fn ignore_in_git(path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Checks in advance that a secrets file at this path could be kept out of Git.
+/// Checks in advance that a secrets file at this path would be the only one, and could be kept out
+/// of Git.
 pub(crate) fn require_ignorable(path: &Path) -> Result<()> {
+    require_extension(path)?;
     if !sops::is_encrypted(path) {
         missing_rule(&real_path(path)?)?;
     }
@@ -300,20 +310,15 @@ pub fn write_secrets(path: &Path, secrets: &SecretStore, kinds: &[SecretKind]) -
     if old.is_empty() {
         new.push_str(HEAD);
     }
-    for line in old.lines() {
-        let is_replaced = kinds.iter().any(|kind| line.starts_with(&format!("{}:", kind.key())));
-        if !is_replaced {
-            new.extend([line, "\n"]);
-        }
-    }
+    let keys: Vec<&str> = kinds.iter().map(|kind| kind.key()).collect();
+    copy_other_keys(&old, &keys, &mut new);
     for &kind in kinds {
         let secret = secrets.get(kind).ok_or_else(|| anyhow!("no {kind} to write"))?;
-        // YAML accepts every JSON string, so the secret may contain any character.
-        new.extend([kind.key(), ": ", &secret.to_json()]);
+        new.extend([kind.key(), ": ", &Zeroizing::new(yaml::quoted(secret.reveal()))]);
 
         // New input has been checked by now, so such a secret is one that brokers already use.
         if source_instead(secret.reveal()).is_some() {
-            new.extend([" ", &literal_mark(kind.key())]);
+            new.extend([" ", &yaml::literal_mark(kind.key())]);
         }
         new.push('\n');
     }
@@ -348,16 +353,8 @@ fn write_block(
         all.add_missing(&parse(&old)?);
     }
 
-    // Keep everything except the `key` block, which is rewritten at the end.
     let mut new = Zeroizing::new(String::new());
-    let mut is_in_values = false;
-    for line in old.lines() {
-        let continues = is_in_values && (line.is_empty() || line.starts_with([' ', '#']));
-        is_in_values = continues || line.starts_with(&format!("{key}:"));
-        if !is_in_values {
-            new.extend([line, "\n"]);
-        }
-    }
+    copy_other_keys(&old, &[key], &mut new);
 
     let entries =
         all.reveal_all().map(|(name, text)| (name.to_owned(), Value::from(text))).collect();
@@ -367,6 +364,22 @@ fn write_block(
         return Err(cannot_change(path, "a value would be corrupted when saved"));
     }
     write_private(path, &new)
+}
+
+/// Copies the file without these top-level keys. The lines that continue a value go with it, since
+/// YAML would join them to the value before.
+fn copy_other_keys(old: &str, keys: &[&str], new: &mut String) {
+    let mut is_dropped = false;
+    for line in old.lines() {
+        let is_comment = line.starts_with('#');
+        if !(is_comment || line.is_empty() || line.starts_with([' ', '\t'])) {
+            let key = line.split(':').next().unwrap_or_default();
+            is_dropped = keys.contains(&key.trim_matches([' ', '"', '\'']));
+        }
+        if is_comment || !is_dropped {
+            new.extend([line, "\n"]);
+        }
+    }
 }
 
 /// `reason` must not contain a secret. The errors of `parse_file` never do.
@@ -419,6 +432,7 @@ mod tests {
             "canary\n",
             "password: \"\"\n",
             "password: \"canary\n",
+            "password: canary\n  erlangCookie:canary\n",
         ] {
             let why = parse_file(text).unwrap_err();
             assert!(!why.contains("canary") && !why.is_empty(), "{why}");

@@ -142,7 +142,7 @@ fn create(cluster: &Cluster, call: &Call) -> Reply {
 
 fn apply(cluster: &Cluster, call: &Call) -> Reply {
     let manager = call.value_of("--field-manager").unwrap_or_default();
-    for object in Object::all_in(call.input()) {
+    for mut object in Object::all_in(call.input()) {
         if manager == "helm" {
             cluster.remove(&format!("dry-run.{}", object.kind));
         }
@@ -155,6 +155,10 @@ fn apply(cluster: &Cluster, call: &Call) -> Reply {
             (_, "Pod") => run_helper_pod(cluster, object),
             (_, "Service") if object.spec["clusterIP"] != "None" => expose(cluster, object),
             (_, "Secret") => apply_secret(cluster, object),
+            (_, "Job") => {
+                object.metadata.uid = Some("u1".to_owned());
+                cluster.store(&object);
+            }
             (_, "ConfigMap" | "Namespace" | "Service") => cluster.store(&object),
             _ => {}
         }

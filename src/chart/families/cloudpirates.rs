@@ -8,7 +8,7 @@ use super::ProfileField;
 use super::hints::{ChartSetting, HintValues};
 use super::table::{
     DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, LIVENESS_DELAY, OverrideValue,
-    PluginFormat, Reserved, ShortcutValues, VolumePaths, key, repository, reserved,
+    PasswordRule, PluginFormat, Reserved, ShortcutValues, VolumePaths, key, repository, reserved,
 };
 use super::translation::Rows;
 use super::translation::Rule::{Configuration, Line, To};
@@ -75,7 +75,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             default_key: Some("erlang-cookie"),
         },
     ],
-    passwords: &[],
+    passwords: &[PasswordRule::IN_VARIABLE],
     force_boot: ForceBoot::Useless("has no force boot setting"),
     publishes_unready: ALL,
     parallel: from(0, 15, 11),

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::ProfileField;
 use super::hints::{ChartSetting, HintValues};
 use super::table::{
-    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, OverrideValue, PluginFormat, Reserved,
-    ShortcutValues, VolumePaths, key, repository, reserved,
+    DefaultOverride, ExistingSecret, FamilySpec, ForceBoot, OverrideValue, PasswordRule,
+    PluginFormat, Reserved, ShortcutValues, VolumePaths, key, repository, reserved,
 };
 use super::translation::Rows;
 use super::translation::Rule::{Configuration, Line, To};
@@ -76,7 +76,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             default_key: None,
         },
     ],
-    passwords: &[],
+    passwords: &[PasswordRule::IN_VARIABLE],
     force_boot: ForceBoot::Useless(
         "force-boots from a postStart hook, which runs too late and kills the pod if it fails",
     ),

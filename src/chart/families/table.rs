@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::hints::HintValues;
 use super::translation::Rows;
 use super::{BUILTIN, ChartFamily, ProfileField};
-use crate::chart::version::{Version, VersionRange};
+use crate::chart::version::{ALL, Version, VersionRange};
 use crate::system::secret::SecretKind;
 
 /// The initial delay for a liveness probe that fails until the broker has booted.
@@ -213,6 +213,16 @@ pub(crate) struct PasswordRule {
     pub(crate) fits: fn(char) -> bool,
     /// What the chart does with the password, and which characters are safe.
     pub(crate) why: &'static str,
+}
+
+impl PasswordRule {
+    /// For a chart that sets `RABBITMQ_DEFAULT_PASS`.
+    pub(crate) const IN_VARIABLE: Self = Self {
+        versions: ALL,
+        fits: |character| character.is_ascii(),
+        why: "the chart passes it in a variable that RabbitMQ doesn't read as UTF-8; use only ASCII \
+              characters",
+    };
 }
 
 /// Whether the chart can force-boot brokers.

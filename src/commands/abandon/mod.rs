@@ -120,10 +120,8 @@ fn observe(context: &Context, release: &Release) -> Result<Live> {
 fn replace_journal(context: &Context, live: &Live, problem: &Problem) -> Result<ExitCode> {
     let Release { profile, target, names } = live.release();
     match problem {
-        Problem::Damaged(_) | Problem::Newer(_) => {
-            context.run_plan(&planner::replace_journal(live, problem))
-        }
-        Problem::Foreign | Problem::Unverified(_) => {
+        Problem::Damaged(_) => context.run_plan(&planner::replace_journal(live, problem)),
+        Problem::Newer(_) | Problem::Foreign | Problem::Unverified(_) => {
             Err(problem.refusal(target, &names.journal, &profile.name).into())
         }
     }

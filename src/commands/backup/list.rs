@@ -92,18 +92,19 @@ pub(super) fn run(args: &BackupListArgs, context: &Context) -> Result<ExitCode> 
     let repository = args.place.open(context, &release)?;
 
     let mut backups = Vec::new();
-    let mut exit_code = ExitCode::Success;
+    let mut unreadable = 0;
     for entry in repository.entries(release.name())?.iter().filter(|entry| entry.is_complete()) {
         context.stop_if_interrupted()?;
         match repository.read(entry) {
             Ok(backup) => backups.push(backup),
             Err(error) => {
                 output::print_error(&error);
-                exit_code = ExitCode::Failed;
+                unreadable += 1;
             }
         }
     }
 
+    let exit_code = if unreadable == 0 { ExitCode::Success } else { ExitCode::Failed };
     let backups = summarize(&backups);
     if context.json() {
         output::print_json(BackupList { repository: repository.to_string(), backups });
@@ -111,10 +112,15 @@ pub(super) fn run(args: &BackupListArgs, context: &Context) -> Result<ExitCode> 
     }
 
     let mut page = Page::new();
-    page.line(format!("{} of {} in {repository}", count(backups.len(), "backup"), release.name()));
-    if backups.is_empty() {
+    let mut title =
+        format!("{} of {} in {repository}", count(backups.len(), "backup"), release.name());
+    if unreadable > 0 {
+        title += &format!(", and {unreadable} that this mqctl can't read");
+    }
+    page.line(title);
+    if backups.len() + unreadable == 0 {
         page.hint(mqctl!["backup", "create", release.profile.name].args(args.place.flag()));
-    } else {
+    } else if !backups.is_empty() {
         page.blank();
         page.table(table(&backups, &release.target.namespace, context.now().as_second()));
     }

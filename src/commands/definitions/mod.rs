@@ -301,13 +301,17 @@ fn prepare_import(
     let Release { profile, target, .. } = release;
     let other_passwords = kept_passwords::choose(context, target);
     let file = DefinitionsFile { other_passwords, ..DefinitionsFile::new(file, profile) };
-    let checked = file.examine(profile)?;
-    if let Some(failure) = checked.failure() {
+    let mut checked = file.examine(profile)?;
+    if let Some(failure) = checked.failure().filter(|_| !checked.may_be_acceptable()) {
         return Err(failure.into());
     }
 
     context.require_tools_for(&release.target)?;
     let (state, pod, exported) = fetch_when_ready(context, release)?;
+    checked.accept_existing(&exported);
+    if let Some(failure) = checked.failure() {
+        return Err(failure.into());
+    }
     let broker = compare::Broker::exporter(target, &pod, &exported);
     let diff = compare::compare(context, broker, &checked.content, &exported)?;
 

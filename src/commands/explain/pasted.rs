@@ -1,12 +1,11 @@
 //! Explains a pasted log or error message.
 
 use std::fs::File;
-use std::io::Read as _;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileTypeExt as _;
 use std::sync::LazyLock;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use regex::Regex;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -17,15 +16,15 @@ use crate::diagnosis::catalog::{Match, Origin, Subject};
 use crate::diagnosis::finding::{Fix, Risk, list_possible_causes};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
 use crate::rabbitmq::log::events;
 use crate::system::character_codes;
+use crate::system::input_file::{self, Kind};
 use crate::system::pattern::pattern;
 use crate::system::secret::detector::contains_secret;
 use crate::text::{Style, mqctl};
 use crate::ui::page::Page;
 
-/// The maximum number of bytes to read from standard input.
-const MAX_INPUT_SIZE: u64 = 256 << 20;
 /// The maximum number of decoded lines.
 const MAX_DECODED: usize = 20;
 /// The maximum number of characters in a quoted line.
@@ -52,15 +51,17 @@ pub(super) fn read_stdin(query: &str) -> Result<Option<String>> {
         return Ok(None);
     }
 
-    let mut bytes = Vec::new();
-    std::io::stdin()
-        .take(MAX_INPUT_SIZE)
-        .read_to_end(&mut bytes)
-        .context("cannot read standard input")?;
+    let bytes = input_file::read_stream(std::io::stdin(), Kind::Log).map_err(|error| {
+        Failure::new(ErrorKind::Usage, format!("cannot read standard input: {error}"))
+            .hint("pass the end of the log, for example with `tail -c 100000000`")
+    })?;
     if bytes.is_empty() && !is_requested {
         return Ok(None);
     }
-    Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
+
+    // Clients can write any bytes into a log.
+    let (text, _is_malformed) = input_file::decode(&bytes);
+    Ok(Some(text.into_owned()))
 }
 
 fn is_stdin_redirected() -> bool {

@@ -19,6 +19,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::kube::target::Target;
 use crate::live::Live;
+use crate::live::misread;
 use crate::live::observe::StateQuery;
 use crate::live::preview::render;
 use crate::live::state::ClusterState;
@@ -155,6 +156,8 @@ fn export_release(args: &ExportArgs, format: ExportFormat, context: &Context) ->
         guards::require_safe(context, &release, &live)?;
         state = Some(live.into_state());
     }
+
+    misread::refuse_new(&release.profile, state.as_ref().unwrap_or(&ClusterState::default()), &[])?;
 
     let mut values =
         render::chart_values(&release.profile, state.as_ref().unwrap_or(&ClusterState::default()));

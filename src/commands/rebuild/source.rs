@@ -90,7 +90,8 @@ impl SourceInput<'_> {
         let profile = &self.release.profile;
         let mut checked = DefinitionsFile::new(self.dir.new_file(), profile)
             .examine_text(exporter.json(), profile)?;
-        if !checked.errors.is_empty() {
+        checked.accept_as_before();
+        if checked.failure().is_some() {
             // The file doesn't exist yet, so errors shouldn't point to it.
             checked.definitions.file = format!("the export from {}", exporter.pod).into();
         }
@@ -106,7 +107,8 @@ impl SourceInput<'_> {
 
     fn read_file(&self, file: &Path) -> Result<DefinitionsSource> {
         let profile = &self.release.profile;
-        let checked = DefinitionsFile::new(file.to_owned(), profile).examine(profile)?;
+        let mut checked = DefinitionsFile::new(file.to_owned(), profile).examine(profile)?;
+        checked.accept_as_before();
         let overridden = self.overridden(&checked.content);
 
         let origin = match self.dir.backup(file) {

@@ -4,6 +4,7 @@ use super::Health;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
+use crate::live::journal::Problem;
 use crate::live::state::Unfinished;
 use crate::rabbitmq::{BrokerStatus, pod_of};
 use crate::text::mqctl;
@@ -17,7 +18,12 @@ pub(super) fn unusable(health: &Health<'_>) -> Option<Finding> {
     let (command, remark) = problem.recovery(health.target, name, &health.expected.profile);
 
     let finding = Finding::error(ErrorCode::Journal, problem.describe(health.target))
-        .evidence(format!("mqctl won't make any changes while ConfigMap {name} is unusable"))
+        .evidence(format!("mqctl won't make any changes while ConfigMap {name} is unusable"));
+    if matches!(problem, Problem::Newer(_)) {
+        return Some(finding.fix(Fix::inspect(command).note(remark)));
+    }
+
+    let finding = finding
         .fix(Fix::in_place(command).note(remark))
         .risk("you won't be able to resume an interrupted operation");
     Some(finding)

@@ -18,6 +18,7 @@ use crate::error::code::ErrorCode;
 use crate::helm::hooks::Operation;
 use crate::helm::manifest_diff::{RESOURCE_POLICY, object_name};
 use crate::helm::privileges::Privilege;
+use crate::helm::record_size;
 use crate::helm::review::Review;
 use crate::kube::op::Effect;
 use crate::kube::{objects, permissions};
@@ -166,6 +167,8 @@ impl Gate<'_> {
             }
             return Ok((None, None));
         };
+        record_size::require_storable(&deploy.values, next.release.objects())?;
+
         let deployed = RenderedRelease::parse(manifest);
         declare_deleted_claims(step, deploy, &deployed, &next.release);
 

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 use super::Plan;
+use super::backup_job::UnprovenJob;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::health::checkup::answered;
@@ -55,6 +56,8 @@ pub struct LeaseRequest {
     pub abandons: bool,
     pub journal_name: String,
     pub journal: StoredJournal,
+    /// The scheduled backup, if it may not be able to read what the plan writes to the journal.
+    pub(crate) unproven_job: Option<UnprovenJob>,
     /// The Lease of a second release that must not change while the plan runs.
     pub additional: Option<Box<AdditionalLease>>,
 }
@@ -84,6 +87,7 @@ impl LeaseRequest {
             abandons: false,
             journal_name: names.journal.clone(),
             journal: state.stored_journal.clone(),
+            unproven_job: UnprovenJob::find(release, state),
             additional: None,
         }
     }

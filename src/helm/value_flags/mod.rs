@@ -178,6 +178,8 @@ impl<'a> Parser<'a> {
         }
 
         let name = one_line(&path.to_string_lossy());
+        yaml::require_bounded(&text)
+            .map_err(|why| invalid("--values", &format!("`{name}`: {why}")))?;
         let (mut values, document) = self.parse(&name, &only_deployment(&text))?;
 
         let part: Vec<String> = key.split_terminator('.').map(str::to_owned).collect();

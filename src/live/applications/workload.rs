@@ -10,6 +10,7 @@ use crate::text::Command;
 
 /// `Display` prints it as `Deployment shop/checkout`. A pod without an owner is its own workload.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Workload {
     pub(crate) kind: String,
     pub(crate) namespace: String,

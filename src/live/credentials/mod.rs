@@ -557,6 +557,9 @@ pub(crate) fn check_against_cluster(
     credentials.secrets.values.add_missing(&state.secret_values);
 
     let missing = credentials.to_generate();
+    if !missing.is_empty() {
+        profile.secrets_files().require_extension()?;
+    }
     if !missing.is_empty() && state.has_existing_data() && profile.unmanaged().is_none() {
         return Err(not_found_error(&missing, profile, state));
     }

@@ -12,8 +12,10 @@ use crate::kube::kubectl;
 use crate::kube::objects::{self, SecretObject};
 use crate::live::observe::secret_in_cluster;
 use crate::profile::{Profile, SecretSource};
+use crate::rabbitmq::StatusQuery;
+use crate::system::input_file;
 use crate::system::process::{CommandSpec, Program};
-use crate::system::secret::{self, Secret, SecretKind, placeholder};
+use crate::system::secret::{self, Secret, SecretKind, SecretStore};
 
 /// The timeout for a source command: long enough to reach a remote vault, but not to wait on a
 /// prompt.
@@ -87,10 +89,33 @@ pub(super) fn resolve(
     kind: SecretKind,
     source: &SecretSource,
 ) -> Result<Secret, Failure> {
+    if let (SecretSource::File(path), SecretKind::Password) = (source, kind)
+        && let Some(marked) = secret::marked_in_file(path)
+        && let Some(marked) = if_current_password(context, profile, marked)
+    {
+        return Ok(marked);
+    }
+
     // If the cluster can't be read, the secret counts as new.
     let is_in_use =
         |secret: &Secret| may_be_in_use(context, profile, kind, secret).unwrap_or(false);
     resolve_with(context, profile, kind, source, &is_in_use)
+}
+
+/// Returns the password if mqctl's Secret has it or, without that Secret, if a broker accepts it.
+fn if_current_password(context: &Context, profile: &Profile, password: Secret) -> Option<Secret> {
+    let (target, names) = (context.target(profile).ok()?, profile.names());
+    if let Ok(Some(stored)) = secret_in_cluster(&context.tools, &target, &names.secret) {
+        let current = stored.get(SecretKind::Password)?;
+        return (current.fingerprint() == password.fingerprint()).then_some(password);
+    }
+
+    let mut secrets = SecretStore::default();
+    secrets.insert(SecretKind::Password, password);
+    let status = StatusQuery::default().call(&profile.credentials.username, &secrets);
+    let replies = status.ask_each(&context.tools, &target, &names.pods, &secrets).ok()?;
+    replies.iter().find(|(_, reply)| reply.as_ref().is_ok_and(|it| it.login == Some(true)))?;
+    secrets.remove(SecretKind::Password)
 }
 
 /// Whether a release already uses this secret, which makes it a fact, whatever it looks like.
@@ -148,9 +173,17 @@ fn read_usable(
     if let Some(problem) = secret.validation_error(kind) {
         bail!("{source} contains no usable value: {problem}");
     }
-    if placeholder::source_instead(secret.reveal()).is_some() && !is_in_use(&secret) {
-        let problem = "it is an unresolved reference or variable";
-        bail!("{source} contains no usable value: {problem}");
+
+    let release = profile.release.as_str();
+    if let Some(doubt) = secret.doubt()
+        && context.globals.confirm.as_deref() != Some(release)
+        && !is_in_use(&secret)
+    {
+        let failure =
+            Failure::new(ErrorKind::Failed, format!("{source} contains no usable value: {doubt}"));
+        return Err(failure
+            .hint(format!("if that's the real {kind}, pass --confirm {release}"))
+            .into());
     }
     Ok(secret)
 }
@@ -171,6 +204,10 @@ fn run_command(context: &Context, profile: &Profile, words: &[String]) -> Result
     if reply.timed_out {
         let text = format!("source command `{program}` timed out");
         return Err(Failure::new(ErrorKind::TimedOut, text).into());
+    }
+    let limit = input_file::Kind::Secrets.limit();
+    if reply.stdout.len() as u64 > limit {
+        bail!("source command `{program}` printed more than {} MiB", limit >> 20);
     }
     if !reply.success() {
         match reply.code {

@@ -15,7 +15,7 @@ use crate::live::state::{ClusterState, Existence};
 use crate::profile::Release;
 use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords, UserReport};
 use crate::rabbitmq::well_known_passwords;
-use crate::system::secret::{MIN_SECRET_LENGTH, Secret, SecretKind, placeholder};
+use crate::system::secret::{MIN_SECRET_LENGTH, Secret, SecretKind};
 use crate::text::Command;
 
 #[derive(Debug)]
@@ -26,6 +26,21 @@ pub struct UserState {
     pub(crate) generated: GeneratedPasswords,
     /// A broker's response, or the reason there is none.
     pub(crate) report: Result<UserReport, String>,
+}
+
+impl UserState {
+    /// A line for each weak or doubtful password that the brokers aren't known to have already.
+    pub(crate) fn doubts(&self, desired: &[ApplicationUser]) -> Vec<String> {
+        let existing = self.report.as_ref().map_or(&[][..], |report| &report.existing);
+        let is_new =
+            |user: &&ApplicationUser| !existing.iter().any(|it| it.name == user.name && it.login);
+
+        let line = |user: &ApplicationUser| {
+            let doubt = doubt(user, self.passwords.as_ref()?.by_user.get(&user.name)?)?;
+            Some(format!("Will set a doubtful password for `{}`: {doubt}", user.name))
+        };
+        desired.iter().filter(is_new).filter_map(line).collect()
+    }
 }
 
 /// Reads all the Secrets in one call and queries one broker. Returns `None` immediately if the
@@ -60,7 +75,14 @@ pub(crate) fn fetch(
         // A new release has no users and only the default virtual host.
         None => Ok(UserReport { vhosts: vec!["/".to_owned()], ..UserReport::default() }),
     };
-    Ok(Some(UserState { passwords: Some(passwords), generated, report }))
+    let users = UserState { passwords: Some(passwords), generated, report };
+
+    // Asking about a password would hold up the repair.
+    if state.is_outage() && !users.doubts(desired).is_empty() {
+        let report = Err("a password needs confirmation".to_owned());
+        return Ok(Some(UserState { passwords: None, report, ..users }));
+    }
+    Ok(Some(users))
 }
 
 pub(crate) fn fetch_passwords(
@@ -82,7 +104,7 @@ pub(crate) fn fetch_passwords(
         let Some(secret) = secrets.iter().find(|secret| secret.metadata.name == *name) else {
             return Err(missing_secret(user, name, key, target, namespace).into());
         };
-        let password = usable_password(user, secret, key).map_err(|problem| {
+        let password = usable_password(secret, key).map_err(|problem| {
             refusal(user, name, &problem).hint(target.kubectl(&["edit", "secret", name]))
         })?;
         by_user.insert(user.name.clone(), password);
@@ -108,7 +130,7 @@ fn generated_password(
     generated: &GeneratedPasswords,
 ) -> Result<Secret, Failure> {
     let password = generated.get(&user.name).ok_or_else(|| "it is empty".to_owned());
-    password.and_then(|password| check_password(user, password)).map_err(|why| {
+    password.and_then(check_password).map_err(|why| {
         let text = format!("`users`: cannot use the stored password for `{}`: {why}", user.name);
         Failure::before_changes(ErrorKind::Mismatch, text)
     })
@@ -140,11 +162,7 @@ fn missing_secret(
 
 /// # Errors
 /// The problem, phrased to follow the Secret name.
-fn usable_password(
-    user: &ApplicationUser,
-    secret: &SecretObject,
-    key: &str,
-) -> Result<Secret, String> {
+fn usable_password(secret: &SecretObject, key: &str) -> Result<Secret, String> {
     let data = secret.data.get(key).ok_or_else(|| format!("has no key `{key}`"))?;
     let unusable = |why: &str| Err(format!("has no usable password in `{key}`: {why}"));
     let Some(password) = secret.decode(key) else { return unusable("it is empty or not UTF-8") };
@@ -153,25 +171,25 @@ fn usable_password(
     if *password.to_base64() != *data {
         return unusable("it ends with a newline");
     }
-    check_password(user, password).or_else(|why| unusable(&why))
+    check_password(password).or_else(|why| unusable(&why))
 }
 
-fn check_password(user: &ApplicationUser, password: Secret) -> Result<Secret, String> {
-    if let Some(why) = password.validation_error(SecretKind::Password) {
-        return Err(why.to_owned());
+fn check_password(password: Secret) -> Result<Secret, String> {
+    match password.validation_error(SecretKind::Password) {
+        Some(why) => Err(why.to_owned()),
+        None => Ok(password),
     }
-    if placeholder::source_instead(password.reveal()).is_some() {
-        return Err("it is an unresolved reference or variable".to_owned());
-    }
+}
 
+fn doubt(user: &ApplicationUser, password: &Secret) -> Option<String> {
     let mut guesses = well_known_passwords::DEFAULTS.into_iter().chain([user.name.as_str()]);
     if guesses.any(|guess| guess.eq_ignore_ascii_case(password.reveal())) {
-        return Err("it is the username or a well-known default".to_owned());
+        return Some("it is the username or a well-known default".to_owned());
     }
     if password.is_short() && user.tags.iter().any(|tag| tag == "administrator") {
-        return Err(format!(
-            "an administrator's password needs at least {MIN_SECRET_LENGTH} characters"
+        return Some(format!(
+            "it is an administrator's, and has fewer than {MIN_SECRET_LENGTH} characters"
         ));
     }
-    Ok(password)
+    password.doubt().map(str::to_owned)
 }

@@ -43,6 +43,13 @@ pub(crate) fn load(context: &Context, name: Option<&str>) -> Result<Release> {
     let (namespace, release) = name.and_then(split_qualified).unzip();
     let workloads = list_in(context, namespace.or(context.globals.namespace.as_deref()))?;
     let candidates = workloads.named(release.or(name));
+    if let Some(missing) = missing.as_ref().filter(|it| it.misnamed.is_some()) {
+        if candidates.is_empty() {
+            return context.load(name);
+        }
+        // A repair doesn't need the profile.
+        output::print_warning(missing.to_string());
+    }
     if candidates.is_empty() {
         let failure = unapplied_cluster(context, &workloads, release.or(name))
             .unwrap_or_else(|| not_found(context, &workloads, missing.as_ref()));

@@ -21,6 +21,7 @@ use crate::system::timestamp::Timestamp;
 const MAX_BYTES: usize = 96 << 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct SavedData {
     pub(crate) time: Timestamp,
@@ -39,6 +40,7 @@ pub struct SavedData {
 
 /// What has happened since a shutdown counted the messages.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct SavedShutdown {
     pub(crate) stage: ShutdownStage,
@@ -49,6 +51,7 @@ pub(crate) struct SavedShutdown {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum ShutdownStage {
     /// mqctl was stopping or starting the brokers at this time.
@@ -61,6 +64,7 @@ pub(crate) enum ShutdownStage {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct SavedVolume {
     pub(crate) name: String,
@@ -69,6 +73,7 @@ pub(crate) struct SavedVolume {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SavedQueue {
     pub(crate) id: QueueName,
@@ -78,6 +83,7 @@ pub(crate) struct SavedQueue {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct SavedClients {
     pub(crate) time: Timestamp,
@@ -87,6 +93,7 @@ pub struct SavedClients {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub(crate) struct SavedClient {
     pub(crate) id: ClientId,

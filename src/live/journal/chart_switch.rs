@@ -8,6 +8,7 @@ use crate::live::state::is_tag;
 use crate::rabbitmq::service_level::{Intended, ServiceLevel};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ChartSwitch {
     /// The old chart's last Helm revision.

@@ -7,6 +7,7 @@ use crate::live::state::is_tag;
 
 /// A Helm revision on which all brokers were ready.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LastGood {
     pub revision: u64,

@@ -20,13 +20,14 @@ pub use operation::{Migration, Operation, Rebuild, ReplacedRelease, Restore, Res
 pub use recovery::{RecoveryInProgress, TimedOutStrategy};
 pub use rollout::{DeployOptions, RolloutInProgress};
 pub use saved_stateful_set::SavedStatefulSet;
-pub use stored::{Problem, StoredJournal};
+pub use stored::{FORMAT, Problem, StoredJournal};
 pub(crate) use verify::verify;
 
 pub(crate) mod baselines;
 mod chart_switch;
 pub(crate) mod history;
 mod last_good;
+mod older_formats;
 mod operation;
 pub mod recovery;
 mod rollout;
@@ -37,8 +38,9 @@ mod verify;
 /// A profile is named after its file.
 const MAX_FILE_NAME: usize = 255;
 
-/// The journal's contents. Bump `FORMAT` in `stored.rs` when these fields change between releases.
+/// The journal's contents. Any change to its shape needs a new [`FORMAT`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Journal {
     /// The operation that has started but not finished.
@@ -102,6 +104,7 @@ pub struct Journal {
 
 /// What pod 0 reported just before mqctl stopped the brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OrderlyShutdown {
     pub uses_khepri: bool,

@@ -14,6 +14,7 @@ use crate::system::timestamp::Timestamp;
 use crate::text::printable::one_line;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", rename_all_fields = "camelCase")]
 pub enum Operation {
     Restart {
@@ -58,6 +59,7 @@ impl Operation {
 
 /// Recorded before anything is deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Rebuild {
     /// The UIDs of the old volume claims, and the creation time of the old StatefulSet. The new
@@ -71,6 +73,7 @@ pub struct Rebuild {
 
 /// Recorded before anything is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Restore {
     pub backup: BackupRecord,
@@ -80,6 +83,7 @@ pub struct Restore {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RestoreStage {
     /// The current release is being removed to make room for the backup or the old release.
@@ -93,6 +97,7 @@ pub enum RestoreStage {
 
 /// The release from before a restore, which `mqctl abandon` can bring back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ReplacedRelease {
     /// The backup that replaced it.
@@ -120,6 +125,7 @@ impl ReplacedRelease {
 
 /// Who stopped the brokers with `mqctl stop`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Stop {
     /// The number of brokers before the stop, which a start restores.
     pub replicas: u32,
@@ -151,6 +157,7 @@ impl fmt::Display for Stop {
 
 /// A migration of all messages to another release, as recorded in the old release's journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Migration {
     /// The new release's profile.

@@ -13,6 +13,7 @@ use crate::system::timestamp::Timestamp;
 
 /// The running strategy, and what to restore when it finishes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RecoveryInProgress {
     pub strategy: Strategy,
@@ -38,6 +39,7 @@ pub struct RecoveryInProgress {
 
 /// A lost broker that Kubernetes couldn't stop, so it may still be running without its pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct CutOffBroker {
     pub pod: String,
@@ -66,6 +68,7 @@ impl RecoveryInProgress {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TimedOutStrategy {
     pub strategy: Strategy,
     /// A digest of the plan and the evidence for it. It's only ever compared.

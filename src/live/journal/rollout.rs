@@ -9,6 +9,7 @@ use crate::rabbitmq::service_level::{Intended, ServiceLevel};
 
 /// The brokers as they were before a rollout that hasn't finished.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct RolloutInProgress {
     pub(crate) pod_uids: Vec<String>,
@@ -29,6 +30,7 @@ impl RolloutInProgress {
 
 /// The flags of an unfinished `install` or `upgrade`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct DeployOptions {
     pub(crate) to: Option<String>,

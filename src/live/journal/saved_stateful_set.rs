@@ -13,6 +13,7 @@ use crate::system::dns_names::is_dns_name;
 /// When read from the journal, it's rebuilt from just the fields that a StatefulSet needs, so it
 /// can't be another kind, target another namespace, or make Kubernetes delete volumes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(try_from = "Value")]
 pub struct SavedStatefulSet(Value);
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use super::Journal;
+use super::{Journal, older_formats};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
@@ -13,7 +13,7 @@ use crate::text::{Command, Text, mqctl};
 
 /// The format version. mqctl rejects newer versions, because its next write would drop anything it
 /// doesn't understand.
-const FORMAT: u64 = 3;
+pub const FORMAT: u64 = 4;
 const FORMAT_KEY: &str = "format";
 const CONTENT_KEY: &str = "journal.json";
 
@@ -29,8 +29,11 @@ pub enum StoredJournal {
     #[default]
     Unknown,
     Missing,
+    /// There's no ConfigMap yet, but an earlier mqctl recorded this in annotations.
+    Unsaved(Box<Journal>),
     Present {
         version: String,
+        format: u64,
         content: Box<Journal>,
     },
     Unusable {
@@ -60,8 +63,24 @@ impl StoredJournal {
             Ok(_) if config_map["data"][CONTENT_KEY].as_str().map(str::len) > Some(MAX_BYTES) => {
                 Self::Unusable { version, problem: Problem::Damaged("it is too large".to_owned()) }
             }
-            Ok(journal) => Self::Present { version, content: Box::new(journal) },
+            Ok((format, journal)) => Self::Present { version, format, content: Box::new(journal) },
             Err(problem) => Self::Unusable { version, problem },
+        }
+    }
+
+    /// The journal of a release that has no ConfigMap, given mqctl's Secret and the StatefulSet.
+    pub(crate) fn without_config_map(secret: &Value, stateful_set: &Value) -> Self {
+        older_formats::from_annotations(secret, stateful_set)
+            .and_then(|content| parse_content(&content.to_string()).ok())
+            .map_or(Self::Missing, |journal| Self::Unsaved(Box::new(journal)))
+    }
+
+    /// Whether the next write is the first in today's format.
+    pub(crate) fn predates_format(&self) -> bool {
+        match self {
+            Self::Missing | Self::Unsaved(_) => true,
+            Self::Present { format, .. } => *format < FORMAT,
+            Self::Unknown | Self::Unusable { .. } => false,
         }
     }
 
@@ -72,7 +91,7 @@ impl StoredJournal {
 
     pub fn content(&self) -> Option<&Journal> {
         match self {
-            Self::Present { content, .. } => Some(content),
+            Self::Present { content, .. } | Self::Unsaved(content) => Some(content),
             Self::Unknown | Self::Missing | Self::Unusable { .. } => None,
         }
     }
@@ -80,7 +99,7 @@ impl StoredJournal {
     pub(crate) fn problem(&self) -> Option<&Problem> {
         match self {
             Self::Unusable { problem, .. } => Some(problem),
-            Self::Unknown | Self::Missing | Self::Present { .. } => None,
+            Self::Unknown | Self::Missing | Self::Unsaved(_) | Self::Present { .. } => None,
         }
     }
 
@@ -88,34 +107,49 @@ impl StoredJournal {
     pub(crate) fn version(&self) -> Option<&str> {
         match self {
             Self::Present { version, .. } | Self::Unusable { version, .. } => Some(version),
-            Self::Unknown | Self::Missing => None,
+            Self::Unknown | Self::Missing | Self::Unsaved(_) => None,
         }
     }
 
     /// The same ConfigMap with new contents, as the basis for the next write.
     pub(crate) fn with_content(&self, journal: Journal) -> Self {
-        match self.version() {
-            Some(version) => Self::Present { version: version.to_owned(), content: journal.into() },
-            None => self.clone(),
+        let content = Box::new(journal);
+        match self.clone() {
+            Self::Present { version, format, .. } => Self::Present { version, format, content },
+            Self::Unusable { version, .. } => Self::Present { version, format: FORMAT, content },
+            Self::Unsaved(_) => Self::Unsaved(content),
+            absent @ (Self::Unknown | Self::Missing) => absent,
         }
     }
 }
 
-fn parse(config_map: &Value) -> Result<Journal, Problem> {
+/// Returns the stored format, and the contents in today's.
+fn parse(config_map: &Value) -> Result<(u64, Journal), Problem> {
     let is_own = config_map["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "mqctl";
     if !is_own || config_map["immutable"] == true {
         return Err(Problem::Foreign);
     }
 
     let data = |key: &str| config_map["data"][key].as_str().unwrap_or_default();
-    match data(FORMAT_KEY).parse() {
-        Ok(1..=FORMAT) => {}
+    let format = match data(FORMAT_KEY).parse() {
+        Ok(format @ 1..=FORMAT) => format,
         Ok(newer) if newer > FORMAT => return Err(Problem::Newer(newer)),
         _ => return Err(Problem::Damaged(format!("`{FORMAT_KEY}` is not a format number"))),
-    }
+    };
 
+    let mut text = data(CONTENT_KEY).to_owned();
+    if format < FORMAT
+        && let Ok(mut content) = serde_json::from_str(&text)
+    {
+        older_formats::migrate(&mut content);
+        text = content.to_string();
+    }
+    Ok((format, parse_content(&text)?))
+}
+
+fn parse_content(text: &str) -> Result<Journal, Problem> {
     // serde's message would quote the content, which anyone may have written.
-    let journal: Journal = serde_json::from_str(data(CONTENT_KEY)).map_err(|error| {
+    let journal: Journal = serde_json::from_str(text).map_err(|error| {
         let (line, column) = (error.line(), error.column());
         Problem::Damaged(format!("`{CONTENT_KEY}` is invalid at line {line}, column {column}"))
     })?;
@@ -188,10 +222,9 @@ impl Problem {
         name: &str,
         profile: &str,
     ) -> (Command, &'static str) {
-        let abandon = mqctl!["abandon", profile];
         match self {
-            Self::Damaged(_) => (abandon, "starts a new journal"),
-            Self::Newer(_) => (abandon, "starts a new journal, if you can't upgrade mqctl"),
+            Self::Damaged(_) => (mqctl!["abandon", profile], "starts a new journal"),
+            Self::Newer(_) => (mqctl!["version"], "shows this version; install a newer one"),
             Self::Foreign => {
                 (target.kubectl(&["delete", "configmap", name]), "if nothing else needs it")
             }

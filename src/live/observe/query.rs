@@ -14,7 +14,7 @@ use crate::system::parallel;
 use crate::helm::{self, HelmRelease};
 use crate::kube::kubectl::{self, Permission};
 use crate::kube::{objects, operator, permissions};
-use crate::live::journal::{self, StoredJournal};
+use crate::live::journal;
 use crate::live::refusals::require_supported_version;
 use crate::live::state::backup::BackupJob;
 use crate::live::state::operator::not_installed;
@@ -214,8 +214,9 @@ impl<'a> StateQuery<'a> {
             state.evidence = Existence::Missing;
         }
         if is_absent("configmap", &names.journal) {
-            state.stored_journal = StoredJournal::Missing;
+            state.read_journal_annotations(&found, names);
         }
+        state.is_backup_job_absent = is_absent("cronjob", &BackupJob::name(&target.release));
         if self.storage_class.is_some_and(|name| is_absent("storageclass", name)) {
             state.storage_class = Existence::Missing;
         }

@@ -87,6 +87,7 @@ impl BackupRecord {
 #[serde(default)]
 pub struct BackupJob {
     pub metadata: crate::kube::objects::Metadata,
+    spec: Value,
     status: JobStatus,
 }
 
@@ -101,6 +102,10 @@ impl BackupJob {
     /// The name of the `CronJob`, and of its service account and role.
     pub(crate) fn name(release: &str) -> String {
         format!("{release}-backup")
+    }
+
+    pub(crate) fn pod_template(&self) -> &Value {
+        &self.spec["jobTemplate"]["spec"]["template"]
     }
 
     /// When the last run started, unless it may still get around to its backup.

@@ -33,6 +33,19 @@ impl ClusterState {
         Ok(state)
     }
 
+    /// For a release whose journal is known to be absent.
+    pub(crate) fn read_journal_annotations(&mut self, found: &[Value], names: &ResourceNames) {
+        let find = |kind: &str, name: &str| {
+            let is_it = |it: &&Value| objects::kind(it) == kind && objects::name(it) == name;
+            found.iter().find(is_it).unwrap_or(&Value::Null)
+        };
+
+        let (secret, set) =
+            (find("Secret", &names.secret), find("StatefulSet", &names.stateful_set));
+        self.stored_journal = StoredJournal::without_config_map(secret, set);
+        self.reconcile_journal();
+    }
+
     /// Ignores objects that carry the release's label but that the chart created for other
     /// purposes.
     fn add_object(&mut self, object: &Value, names: &ResourceNames) -> Result<(), Failure> {

@@ -113,6 +113,8 @@ pub struct ClusterState {
     pub storage_classes: Option<Vec<String>>,
     /// Only read if the profile has a backup schedule.
     pub backup_job: Option<backup::BackupJob>,
+    /// Whether it was read, and doesn't exist.
+    pub is_backup_job_absent: bool,
     /// The parts of the journal that are valid and still apply. Empty unless `stored_journal` is
     /// present.
     pub journal: Journal,

@@ -11,9 +11,9 @@ use serde::Serialize;
 
 use super::balance::{self, Balance};
 use super::delays::{self, Holds};
-use super::expiring;
 use super::manifest::Manifest;
 use super::repository::Backup;
+use super::{expiring, older_formats};
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
@@ -51,7 +51,7 @@ pub(crate) struct CountComparison(Vec<Balance>);
 
 impl CountComparison {
     fn new(manifest: &Manifest, now: &MessageCounts) -> Self {
-        let mut balances = balance::reconcile(manifest, now);
+        let mut balances = balance::reconcile(&older_formats::completed(manifest, now), now);
         balances.sort_by_key(|balance| Reverse((balance.is_lost, balance.counted)));
         Self(balances)
     }

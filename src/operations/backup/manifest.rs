@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::older_formats;
 use crate::live::MAX_BROKERS;
 use crate::live::journal::recovery::is_broker_name;
 use crate::live::state::lineage::Lineage;
@@ -23,8 +24,10 @@ use crate::text::plurals::count;
 use crate::text::printable::is_harmless;
 use crate::ui::output::format_bytes;
 
-/// Bump this only if an older mqctl would misread new backups.
-pub(crate) const FORMAT: u32 = 1;
+/// Any change to the shape of the manifest or the attachments needs a new number.
+pub(crate) const FORMAT: u32 = 2;
+
+const DAMAGED: &str = "the file is damaged";
 
 /// Larger than any real byte or message count, but small enough that sums can't overflow.
 const MAX_NUMBER: u64 = 1 << 44;
@@ -33,6 +36,7 @@ const MAX_NUMBER: u64 = 1 << 44;
 pub(crate) const SCRATCH_DIR: &str = "/tmp";
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
     pub(crate) format: u32,
@@ -52,7 +56,8 @@ pub struct Manifest {
     /// Empty if mqctl didn't install the release.
     pub(crate) profile: String,
     /// The checksum of the file with the Secrets, ConfigMaps and files that the profile refers to.
-    pub(crate) attachments_sha256: String,
+    /// The earliest backups have no such file.
+    pub(crate) attachments_sha256: Option<String>,
     /// The production namespace, if this is a backup of a rehearsal.
     pub(crate) rehearsal_of: Option<String>,
     pub(crate) username: String,
@@ -136,16 +141,29 @@ impl Manifest {
     /// # Errors
     /// Fails if the manifest is damaged or was written by a newer mqctl.
     pub fn parse(text: &str) -> Result<Self> {
-        let manifest: Self = serde_json::from_str(text).context("the file is damaged")?;
+        #[derive(Deserialize)]
+        struct Header {
+            format: u32,
+        }
+
+        // A newer manifest may have any shape, so the number comes first.
+        let Header { format } = serde_json::from_str(text).context(DAMAGED)?;
         ensure!(
-            manifest.format == FORMAT,
-            "format {} requires a newer version of mqctl",
-            manifest.format
+            format <= FORMAT,
+            "it was written by a newer mqctl (format {format}; this one reads {FORMAT})"
         );
+
+        let manifest: Self = if format == FORMAT {
+            serde_json::from_str(text).context(DAMAGED)?
+        } else {
+            let mut fields = serde_json::from_str(text).context(DAMAGED)?;
+            older_formats::migrate(&mut fields);
+            serde_json::from_value(fields).context(DAMAGED)?
+        };
 
         let of_copies = || manifest.copies.iter().find_map(|it| it.invalid_field(&manifest.mount));
         if let Some(field) = manifest.invalid_field().or_else(of_copies) {
-            bail!("the file is damaged: `{field}` is invalid");
+            bail!("{DAMAGED}: `{field}` is invalid");
         }
         Ok(manifest)
     }
@@ -156,6 +174,8 @@ impl Manifest {
         let is_scratch_dir = Path::new(&self.mount) == Path::new(SCRATCH_DIR);
 
         first_invalid([
+            ("format", self.format > 0),
+            ("attachmentsSha256", self.attachments_sha256.is_some() || self.format < FORMAT),
             ("copies", (1..=MAX_BROKERS as usize).contains(&brokers) && pods.len() == brokers),
             ("image", is_word(&self.image, "/:@")),
             ("pullSecrets", self.pull_secrets.iter().all(|name| is_dns_name(name))),

@@ -10,6 +10,7 @@ mod expiring;
 pub mod manifest;
 pub(crate) mod move_volumes;
 pub(crate) mod offer;
+mod older_formats;
 pub(crate) mod repository;
 mod restartable;
 pub(crate) mod retention;

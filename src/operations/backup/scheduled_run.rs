@@ -52,6 +52,9 @@ impl ScheduledRun {
     }
 
     pub(crate) fn apply_to(&self, plan: &mut Plan) {
+        if let Some(request) = &mut plan.lease {
+            request.unproven_job = None;
+        }
         match self {
             Self::WithPatterns(expendable) => plan.stop_terms.expendable.clone_from(expendable),
             Self::Unconditional => plan.stop_terms.is_unconditional = true,

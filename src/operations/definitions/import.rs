@@ -8,7 +8,7 @@ use crate::definitions::harm::{ClientHarm, Harm};
 use crate::definitions::{
     CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import, OtherPasswords,
 };
-use crate::engine::{Action, Danger, Impact, Loss, Plan, Step, Verb};
+use crate::engine::{Action, Caveat, Danger, Impact, Loss, Plan, Step, Verb};
 use crate::error::Failure;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -59,11 +59,23 @@ impl Import {
         let differences = self.diff.iter().flat_map(DefinitionsDiff::lines);
 
         let detail = format!("{file}: {}{remark}", self.summary);
-        Step::new(impact, Verb::IMPORT, "definitions", detail)
+        let mut step = Step::new(impact, Verb::IMPORT, "definitions", detail)
             .notes(differences.chain(self.left_out.notes()))
             .effects(self.access.clone())
             .loses(self.diff.iter().any(DefinitionsDiff::adds_limits).then_some(Loss::AnyQueue))
-            .action(action(target, pod, &self.definitions))
+            .action(action(target, pod, &self.definitions));
+        if !self.weak_passwords.is_empty() {
+            step.add_caveat(weak_passwords(&self.weak_passwords));
+        }
+        step
+    }
+}
+
+/// Takes one line for each user.
+pub(crate) fn weak_passwords(lines: &[String]) -> Caveat {
+    Caveat {
+        reason: "this sets a password that may not be safe",
+        lines: lines.iter().map(Text::from).collect(),
     }
 }
 

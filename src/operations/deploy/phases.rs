@@ -56,8 +56,14 @@ impl Phases {
 
     /// Adds them to the first step that changes something.
     pub(super) fn add_caveats(&mut self, caveats: Vec<Caveat>) {
-        let Self { create_secret, prepare, helm, boot, .. } = self;
-        let mut steps = create_secret.iter_mut().chain(prepare).chain(helm).chain(boot);
+        let Self { create_secret, prepare, helm, boot, import, configure, .. } = self;
+        let mut steps = create_secret
+            .iter_mut()
+            .chain(prepare)
+            .chain(helm)
+            .chain(boot)
+            .chain(import)
+            .chain(configure);
         if let Some(step) = steps.find(|step| step.impact > Impact::ReadOnly) {
             for caveat in caveats {
                 step.add_caveat(caveat);

@@ -30,7 +30,7 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::drift::edited_config_map;
 use crate::diagnosis::forecast::drift::{Difference, DriftInput, exposure};
 use crate::diagnosis::forecast::{dead_values, first_user, lint};
-use crate::engine::{Plan, lease};
+use crate::engine::{Caveat, Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
@@ -44,11 +44,12 @@ use crate::live::observe::permissions::{
 use crate::live::observe::{StateQuery, require_can_change};
 use crate::live::preview::{chart_match, require_accepted};
 use crate::live::state::{BrokerSet, Existence, helm_records};
-use crate::live::{Live, config_edits};
+use crate::live::{Live, config_edits, misread};
 use crate::operations::backup::{move_volumes, schedule};
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::certificate;
 use crate::operations::definitions::export_first::{self, Export};
+use crate::operations::definitions::import;
 use crate::operations::expose::open_users;
 use crate::operations::pending_release;
 use crate::operations::profile_file::create::cannot_create_namespace;
@@ -281,6 +282,7 @@ fn plan_request(
     }
     let preview = preview?;
     let ChangePreview { next, objects } = &preview;
+    require_clear_text(context, request, next)?;
     if let Some(plan) = prerequisites::pending_revision(request, next)?
         .or_else(|| khepri_migration::settle(request, next))
     {
@@ -320,6 +322,7 @@ fn plan_request(
     let surroundings = surroundings?;
     let mut caveats = surroundings.caveats;
     caveats.extend(load_balancers::check_address(request, &preview, surroundings.held_address)?);
+    caveats.extend(doubtful_passwords(request));
 
     // Plan the features around the release, and then the change as a whole.
     let removes_brokers = scaling.is_some() && change.removes_brokers();
@@ -370,6 +373,25 @@ fn plan_request(
         }
     }
     Ok(PlannedChange::Change(Box::new(DeployPlan { outline, phases })))
+}
+
+/// A restore, a rebuild and a migration only carry over what brokers have had before.
+fn require_clear_text(
+    context: &Context,
+    request: &ChangeRequest<'_>,
+    next: &NextRevision,
+) -> Result<(), Failure> {
+    if request.opt_ins.brings_back || context.operation == Some(OperationKind::Migrate) {
+        return Ok(());
+    }
+    let deployed = next.preview.as_ref().map_or(&[][..], |preview| &preview.deployed);
+    misread::refuse_new(&request.release.profile, request.state, deployed)
+}
+
+fn doubtful_passwords(request: &ChangeRequest<'_>) -> Option<Caveat> {
+    let users = request.users.filter(|_| !request.opt_ins.brings_back)?;
+    let lines = users.doubts(&request.release.profile.users);
+    (!lines.is_empty()).then(|| import::weak_passwords(&lines))
 }
 
 /// Warns if the namespace is missing and the user can't create it.

@@ -10,6 +10,7 @@ use super::request::ChangeRequest;
 use crate::engine::Caveat;
 use crate::kube::kubectl;
 use crate::kube::objects::Metadata;
+use crate::kube::read::Reason;
 use crate::kube::tools::Tools;
 use crate::live::state::Existence;
 use crate::profile::Release;
@@ -54,7 +55,20 @@ pub(super) fn check(tools: &Tools, request: &ChangeRequest<'_>) -> Option<Caveat
     }
 
     let mut volumes: Vec<Volume> =
-        tools.read_large(&kubectl::list_all(target, "persistentvolumes")).ok()?;
+        match tools.read_large(&kubectl::list_all(target, "persistentvolumes")) {
+            Ok(volumes) => volumes,
+            Err(Reason::Forbidden(_) | Reason::NoSuchKind(_)) => return None,
+            Err(Reason::Failed(failure)) => {
+                let line = format!(
+                    "Could not look for volumes of an earlier installation: {}",
+                    failure.message
+                );
+                return Some(Caveat {
+                    reason: "mqctl couldn't check this change",
+                    lines: vec![line.into()],
+                });
+            }
+        };
     volumes.retain(|Volume { metadata, spec, status }| {
         let claim = &spec.claim_ref;
         status.phase == "Released"

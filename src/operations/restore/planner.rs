@@ -204,7 +204,7 @@ impl RestorePlanner<'_> {
         if self.sets_password {
             let user = &self.backup.manifest.username;
             let profile = &self.release.profile;
-            let file = secrets_file::title(profile.secrets_files().nearest(), &profile.path);
+            let file = secrets_file::title(&profile.secrets_files().own, &profile.path);
             warnings.push(text![
                 format!("`{user}` will get this profile's password instead of the backup's. "),
                 format!("To keep the backup's, use the old secrets file as {file}")

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value};
 
 use super::load::read_document;
+use crate::profile::misread::{self, Misreading};
 use crate::profile::{Diagnostic, InvalidProfile, Position};
 use crate::system::input_file;
 use crate::system::yaml::{self, Document};
@@ -50,8 +51,12 @@ impl Layers {
 
             let text = input_file::read_if_present(&base)
                 .map_err(|error| diagnostic(error.to_string()))?;
-            let text =
-                text.ok_or_else(|| diagnostic(format!("`{}` does not exist", base.display())))?;
+            let text = text.ok_or_else(|| {
+                diagnostic(match input_file::misnamed(&base) {
+                    Some(other) => format!("rename `{}` to end in `.yaml`", other.display()),
+                    None => format!("`{}` does not exist", base.display()),
+                })
+            })?;
             let document =
                 yaml::read(&text).map_err(|errors| InvalidProfile::new(&base, errors))?;
             layers.push((base, document));
@@ -95,6 +100,29 @@ impl Layers {
         fields.retain(|key, value| !(NEVER_INHERITED.contains(&key.as_str()) && value.is_null()));
         fields.remove(EXTENDS);
         fields
+    }
+
+    pub(crate) fn merged_text(&self) -> String {
+        let marked = self.0.iter().flat_map(|(_, document)| &document.literal_keys);
+        yaml::with_marks(yaml::block(&self.merged(), 0), marked)
+    }
+
+    /// Looks at each file, because merging loses how a value was written.
+    pub(crate) fn misread(&self, tag: &str) -> Vec<Misreading> {
+        let fields = Value::Object(self.merged());
+        let mut all = Vec::new();
+        for (index, (file, document)) in self.0.iter().enumerate() {
+            for mut found in
+                misread::find(document, tag).into_iter().filter(|it| it.is_in_value(&fields))
+            {
+                let Diagnostic { position, message, .. } = &mut found.diagnostic;
+                if let Some((line, _)) = position.take_if(|_| index > 0) {
+                    *message = format!("in {}:{line}: {message}", file.display());
+                }
+                all.push(found);
+            }
+        }
+        all
     }
 
     /// Where this key is defined. The file is `None` if it's the profile's own.

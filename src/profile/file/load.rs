@@ -1,15 +1,16 @@
 //! Loads a profile from disk.
 
 use std::fmt;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::anyhow;
-use zeroize::Zeroizing;
 
 use crate::chart::lookup::lookup_offline;
 use crate::error::Failure;
 use crate::profile::{ChartLookupFn, Diagnostic, InvalidProfile, Profile, read, read_with};
-use crate::system::{input_file, yaml};
+use crate::system::input_file::{self, Kind};
+use crate::system::yaml;
 use crate::text::Text;
 
 #[derive(Debug)]
@@ -71,8 +72,11 @@ pub fn load(path: &Path) -> Result<Profile, LoadError> {
 /// # Errors
 /// Fails if the file is unreadable or invalid, or if `lookup` fails.
 pub fn load_with(path: &Path, lookup: ChartLookupFn<'_>) -> Result<Profile, LoadError> {
-    let bytes = read_bytes(path).map_err(LoadError::Unreadable)?;
-    read_with(decode_text(&bytes, path)?, path, lookup)
+    let text = input_file::read_text(path, Kind::Profile).map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge | ErrorKind::InvalidData => not_text(path, &error).into(),
+        _ => LoadError::Unreadable(input_file::named(path, &error)),
+    })?;
+    read_with(&text, path, lookup)
 }
 
 /// Rereads an already loaded profile to get the positions of its fields.
@@ -80,15 +84,9 @@ pub fn load_with(path: &Path, lookup: ChartLookupFn<'_>) -> Result<Profile, Load
 /// # Errors
 /// Fails if the file is unreadable or has since become invalid.
 pub(crate) fn read_document(path: &Path) -> anyhow::Result<yaml::Document> {
-    let bytes = read_bytes(path)?;
-    yaml::read(std::str::from_utf8(&bytes)?)
-        .map_err(|_| anyhow!("`{}` changed while it was being read", path.display()))
-}
-
-/// Stops one byte past the size limit, so that a huge file can't exhaust memory.
-fn read_bytes(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {
-    let limit = u64::try_from(yaml::MAX_BYTES).unwrap_or(u64::MAX).saturating_add(1);
-    input_file::read_start(path, limit).map_err(|error| input_file::named(path, &error))
+    let text = input_file::read_text(path, Kind::Profile)
+        .map_err(|error| input_file::named(path, &error))?;
+    yaml::read(&text).map_err(|_| anyhow!("`{}` changed while it was being read", path.display()))
 }
 
 /// Parses and validates a profile from arbitrary bytes.
@@ -96,17 +94,11 @@ fn read_bytes(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {
 /// # Errors
 /// Fails with a list of all errors in the profile.
 pub fn decode(bytes: &[u8], path: &Path) -> Result<Profile, InvalidProfile> {
-    read(decode_text(bytes, path)?, path)
+    read(&input_file::to_text(bytes).map_err(|error| not_text(path, &error))?, path)
 }
 
-fn decode_text<'b>(bytes: &'b [u8], path: &Path) -> Result<&'b str, InvalidProfile> {
-    if bytes.len() > yaml::MAX_BYTES {
-        return Err(InvalidProfile::new(path, vec![yaml::too_big()]));
-    }
-    std::str::from_utf8(bytes).map_err(|error| {
-        let valid = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
-        InvalidProfile::new(path, vec![yaml::not_utf8(&valid)])
-    })
+fn not_text(path: &Path, error: &std::io::Error) -> InvalidProfile {
+    InvalidProfile::new(path, vec![Diagnostic::without_path(None, error.to_string())])
 }
 
 #[cfg(test)]
@@ -119,7 +111,10 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let big = vec![b'#'; yaml::MAX_BYTES + 1];
         for (content, expected) in [
-            (&b"format: 1\nrelease: \xff\n"[..], "2:10  not UTF-8; save the file as UTF-8"),
+            (
+                &b"format: 1\nrelease: \xff\n"[..],
+                "not UTF-8 at line 2, column 10; save the file as UTF-8",
+            ),
             (&big[..], "larger than 1 MiB"),
         ] {
             let path = root.path().join("prodmq.yaml");

@@ -5,8 +5,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use super::draft::InitAnswers;
-use crate::profile::Profile;
 use crate::profile::default_queue_type::DefaultQueueType;
+use crate::profile::{Profile, Warning};
 use crate::system::secret::detector;
 use crate::system::yaml;
 
@@ -33,8 +33,24 @@ impl PartialEq for ProfileText {
 
 /// Returns the annotation value, which is empty if the profile has no file or is too large.
 pub(crate) fn encode(profile: &Profile) -> String {
+    let text = text(profile);
+    if text.len() > MAX_BYTES { String::new() } else { STANDARD.encode(text) }
+}
+
+pub(crate) fn size_warning(profile: &Profile) -> Option<Warning> {
+    let is_too_large = profile.text.0.len() > MAX_BYTES && text(profile).len() > MAX_BYTES;
+    let text = format!(
+        "the profile is larger than {} KiB, so the cluster keeps no copy of it for `init` and \
+         scheduled backups; keep the file safe",
+        MAX_BYTES >> 10
+    );
+    is_too_large.then(|| Warning::new(profile.name.clone() + ".yaml", text))
+}
+
+/// What to keep of the profile, which is nothing if it has no file.
+pub(crate) fn text(profile: &Profile) -> String {
     let ProfileText(text) = &profile.text;
-    if profile.discovered.is_some() || text.len() > MAX_BYTES {
+    if profile.discovered.is_some() {
         return String::new();
     }
 
@@ -46,9 +62,9 @@ pub(crate) fn encode(profile: &Profile) -> String {
     if comments
         .any(|comment| !examples.contains(comment.trim()) && detector::contains_secret(comment))
     {
-        return STANDARD.encode(yaml::canonical(text).unwrap_or_default());
+        return yaml::canonical(text).unwrap_or_default();
     }
-    STANDARD.encode(text)
+    text.clone()
 }
 
 pub(crate) fn decode(annotation: &str) -> Option<String> {

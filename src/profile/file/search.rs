@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use crate::profile::errors::nearest;
 use crate::system::dns_names::ReleaseName;
-use crate::system::yaml;
-use crate::text::{Text, mqctl};
+use crate::system::{input_file, yaml};
+use crate::text::{Command, Text, mqctl};
 
 /// The directories to search for profiles, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,6 +61,8 @@ pub struct ProfileNotFound {
     pub searched: Vec<PathBuf>,
     /// The names of the existing profiles, sorted.
     pub existing: Vec<String>,
+    /// A file that would be the profile if it ended in `.yaml`.
+    pub misnamed: Option<PathBuf>,
 }
 
 impl std::error::Error for ProfileNotFound {}
@@ -68,6 +70,9 @@ impl std::error::Error for ProfileNotFound {}
 impl fmt::Display for ProfileNotFound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "no profile named `{}`", yaml::sanitize(&self.name))?;
+        if let Some(file) = &self.misnamed {
+            return write!(f, "; mqctl doesn't read {}, because it ends in `.yml`", file.display());
+        }
         if !self.searched.is_empty() {
             let searched: Vec<String> =
                 self.searched.iter().map(|path| path.display().to_string()).collect();
@@ -83,6 +88,9 @@ impl fmt::Display for ProfileNotFound {
 impl ProfileNotFound {
     /// Suggests a similar name, `--profile`, or the command that creates the profile.
     pub fn hint(&self) -> Option<Text> {
+        if let Some(file) = &self.misnamed {
+            return Some(Command::new(["mv"]).path(file).path(&file.with_extension("yaml")).into());
+        }
         if self.searched.is_empty() {
             return Some("to use a file, pass --profile PATH".into());
         }
@@ -115,7 +123,12 @@ pub fn find(
             return Ok(path.to_owned());
         }
         let searched = vec![path.to_owned()];
-        return Err(ProfileNotFound { name: name.to_owned(), searched, existing: Vec::new() });
+        return Err(ProfileNotFound {
+            name: name.to_owned(),
+            searched,
+            existing: Vec::new(),
+            misnamed: None,
+        });
     }
 
     let searched = candidates(name, search_path);
@@ -126,7 +139,8 @@ pub fn find(
     let mut existing: Vec<String> = search_path.dirs().flat_map(names_in).collect();
     existing.sort();
     existing.dedup();
-    Err(ProfileNotFound { name: name.to_owned(), searched, existing })
+    let misnamed = searched.iter().find_map(|path| input_file::misnamed(path));
+    Err(ProfileNotFound { name: name.to_owned(), searched, existing, misnamed })
 }
 
 /// Returns the paths to try for `name`, or none if it looks like a path or a file name.

@@ -14,7 +14,7 @@ fn reports_missing_required_keys_at_the_top() {
     assert_eq!(errors("replicas: 3\n"), missing);
     assert_eq!(
         errors("format: 2\nnamespace: a\n"),
-        ["1:9 format: this version of mqctl supports format 1, not 2"]
+        ["1:9 format: format 2 needs a newer mqctl; this one reads format 1"]
     );
     assert_eq!(
         errors("format: '1'\nnamespace: a\n"),
@@ -239,11 +239,11 @@ fn rejects_values_that_mqctl_sets() {
         ),
         (
             "values: {podLabels: {b: on}}",
-            "3:25 values.podLabels.b: quote it: some YAML parsers read it as true or false",
+            "3:25 values.podLabels.b: write `true`, or quote it if it's text: some YAML parsers read it as true or false",
         ),
         (
             "values: {affinity: {a: [012]}}",
-            "3:25 values.affinity.a.0: quote it: some YAML parsers read it as a different number",
+            "3:25 values.affinity.a.0: write it in plain decimal digits, or quote it if it's text: some YAML parsers read it as a different number",
         ),
         (
             "values: {affinity: {a: .nan}}",

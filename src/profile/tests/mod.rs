@@ -63,6 +63,7 @@ fn two_lines_are_a_valid_profile() {
     assert_eq!(
         profile,
         Profile {
+            misread: Vec::new(),
             rehearsal_of: None,
             other_namespace: None,
             restored: RestoredObjects::default(),
@@ -215,7 +216,7 @@ profiles/prodmq.yaml has 7 errors
   8:9   `storage.size`           expected a size such as 8Gi, found `8 GB`
  10:14  `credentials.password`   unknown key; valid keys: env, file, command, secret
  11:10  `values.replicas`        mqctl sets this key itself; use `replicas`
- 11:38  `values.podLabels.a`     quote it: some YAML parsers read it as true or false";
+ 11:38  `values.podLabels.a`     write `false`, or quote it if it's text: some YAML parsers read it as true or false";
     assert_eq!(error.to_string(), expected);
 }
 

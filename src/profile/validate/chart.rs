@@ -3,6 +3,7 @@
 use std::path::{Component, Path, PathBuf};
 
 use schemars::JsonSchema;
+use semver::Version;
 use serde_json::Value;
 
 use super::raw::RawProfile;
@@ -88,7 +89,9 @@ pub(super) fn resolve(
         if has_dialect {
             errors.at_value(&DIALECT, "the built-in chart has no dialect; remove this key");
         }
-        require_version(file, BUILTIN_VERSION, errors);
+        if !file.chart.version.is_some_and(is_earlier_builtin) {
+            require_version(file, BUILTIN_VERSION, errors);
+        }
         return Some(ResolvedChart { chart: ChartRef::Builtin, embedded, exported: None });
     }
 
@@ -129,6 +132,14 @@ pub(super) fn resolve(
 fn join_to_dir(profile: &Path, path: &Path) -> PathBuf {
     let joined = profile.parent().unwrap_or(Path::new("")).join(path);
     joined.components().filter(|part| *part != Component::CurDir).collect()
+}
+
+/// mqctl only contains its latest chart, which takes the place of every earlier one.
+fn is_earlier_builtin(version: &str) -> bool {
+    match (Version::parse(version), Version::parse(BUILTIN_VERSION)) {
+        (Ok(named), Ok(current)) => named.major >= 1 && named < current,
+        _ => false,
+    }
 }
 
 fn require_version(file: &RawProfile, actual: &str, errors: &mut Diagnostics) {

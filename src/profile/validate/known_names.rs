@@ -6,6 +6,9 @@
 //!
 //! Source: RabbitMQ 3.10.8, 4.0.5, 4.2.5 and 4.3.6. `scripts/rabbitmq-names` generates the keys.
 
+use std::collections::HashSet;
+use std::sync::LazyLock;
+
 use super::raw::RawProfile;
 use crate::profile::errors::Diagnostics;
 use crate::profile::{Image, Profile, Warning};
@@ -16,6 +19,17 @@ use crate::system::yaml::sanitize;
 
 /// The rabbitmq.conf keys, one per line. `*` matches a user-defined segment.
 const KEYS: &str = include_str!("known_keys.txt");
+
+/// A configuration can have thousands of lines.
+static KNOWN: LazyLock<KnownKeys> = LazyLock::new(|| KnownKeys {
+    exact: KEYS.lines().collect(),
+    with_names: KEYS.lines().filter(|key| key.contains('*')).collect(),
+});
+
+struct KnownKeys {
+    exact: HashSet<&'static str>,
+    with_names: Vec<&'static str>,
+}
 
 /// Whether an image with this tag may have settings and plugins that the lists lack.
 fn is_newer_than_lists(tag: &str) -> bool {
@@ -148,7 +162,12 @@ fn unknown_key(line: &str) -> Option<&str> {
 
 /// Whether RabbitMQ or one of its bundled plugins has this rabbitmq.conf key.
 pub(crate) fn is_known_setting(key: &str) -> bool {
-    keys_like(key).any(|known| known == key)
+    let fits = |known: &&str| {
+        let mut parts = key.split('.');
+        known.split('.').all(|part| parts.next().is_some_and(|own| part == "*" || part == own))
+            && parts.next().is_none()
+    };
+    KNOWN.exact.contains(key) || KNOWN.with_names.iter().any(fits)
 }
 
 fn intended_key(key: &str) -> Option<String> {

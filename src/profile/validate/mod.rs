@@ -127,6 +127,7 @@ pub(super) fn check(
         doctor: file.doctor.clone(),
         backup: file.backup.clone(),
         warnings: Vec::new(),
+        misread: Vec::new(),
         discovered: None,
         rehearsal_of: None,
         other_namespace: None,
@@ -140,6 +141,11 @@ pub(super) fn check(
 fn check_format(format: Option<i64>, errors: &mut Diagnostics) {
     match format {
         Some(FORMAT) => {}
+        Some(newer) if newer > FORMAT => {
+            let text =
+                format!("format {newer} needs a newer mqctl; this one reads format {FORMAT}");
+            errors.at_value(&["format"], text);
+        }
         Some(other) => {
             let text = format!("this version of mqctl supports format {FORMAT}, not {other}");
             errors.at_value(&["format"], text);

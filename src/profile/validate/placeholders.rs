@@ -3,8 +3,9 @@
 
 use super::credentials::is_variable;
 use crate::profile::errors::Diagnostics;
+use crate::system::secret::detector::is_secret_name;
 use crate::system::secret::placeholder::{Syntax, source_instead_of_setting, variables_in};
-use crate::system::yaml::{Document, walk};
+use crate::system::yaml::{Document, literal_mark, walk};
 
 /// Reports each placeholder, replacing any other errors on the same field. Arguments to a source's
 /// command may contain references, because that command resolves them. `values` and `configuration`
@@ -21,9 +22,21 @@ pub(crate) fn refuse(document: &Document, errors: &mut Diagnostics) {
         if let Some(text) = value.as_str()
             && let Some(source) = source_instead_of_setting(text)
             && !is_allowed(&path, text)
+            && let Some(key) = path.iter().rfind(|step| step.parse::<usize>().is_err())
+            && !document.is_literal(key)
         {
-            let fix = fix(&path, source);
-            let message = format!("mqctl doesn't expand references or variables here; {fix}");
+            let mut message = format!(
+                "mqctl doesn't expand references or variables here; {}",
+                fix(&path, source)
+            );
+            // A secret never belongs here, and a real name has no brackets or scheme.
+            if !is_secret_name(key)
+                && !text.contains(':')
+                && variables_in(text).iter().all(|it| it.syntax == Syntax::Dollar)
+            {
+                let mark = literal_mark(key);
+                message += &format!(", or end the line with `{mark}` to use it as it is");
+            }
             errors.replace(&path, message);
         }
     }

@@ -7,7 +7,7 @@
 -spec export(map()) -> {json, binary()}.
 export(_Input) ->
     require_running(),
-    Definitions = all_definitions(),
+    Definitions = with_readable_name(all_definitions()),
     Json =
         try
             mqctl_request:encode(Definitions)
@@ -20,6 +20,20 @@ export(_Input) ->
     replacements(Json) =:= replacements(term_to_binary(Definitions)) orelse
     fail_on_invalid_text(),
     {json, Json}.
+
+
+%% A `cluster_name` from rabbitmq.conf is stored as Latin-1. No import uses it, so it must not keep
+%% the other definitions from being saved.
+with_readable_name(#{global_parameters := Parameters} = Definitions) ->
+    Definitions#{global_parameters := [ readable_name(Parameter) || Parameter <- Parameters ]};
+with_readable_name(Definitions) ->
+    Definitions.
+
+
+readable_name(#{<<"name">> := cluster_name, <<"value">> := Name} = Parameter) when is_binary(Name) ->
+    Parameter#{<<"value">> := mqctl_text:from_bytes(Name)};
+readable_name(Parameter) ->
+    Parameter.
 
 
 fail_on_invalid_text() ->

@@ -154,6 +154,8 @@ fact(names, _) ->
     mqctl_setup:names();
 fact(declaredPlugins, _) ->
     mqctl_setup:declared_plugins();
+fact(openUsers, Input) ->
+    mqctl_credentials:open_users(Input);
 fact(activity, _) ->
     mqctl_counters:activity();
 fact(impaired, #{queues := Queues}) ->

@@ -60,6 +60,9 @@ const WAIT_SLICE: Duration = Duration::from_millis(200);
 /// smaller than this.
 const MAX_POD_OUTPUT: u64 = 256 << 20;
 const MAX_ERROR_OUTPUT: u64 = 16 << 20;
+/// The user's own programs only print secrets. This is above the limit for those, so that callers
+/// can tell when it was exceeded.
+const MAX_USER_OUTPUT: u64 = 4 << 20;
 
 /// These would give Helm another cluster or identity than kubectl, so Helm never sees them.
 pub(crate) const HELM_OVERRIDES: [&str; 8] = [
@@ -201,7 +204,11 @@ impl CommandSpec {
     }
 
     fn output_limit(&self) -> u64 {
-        if self.subcommand.as_deref() == Some("exec") { MAX_POD_OUTPUT } else { u64::MAX }
+        match self.program {
+            _ if self.subcommand.as_deref() == Some("exec") => MAX_POD_OUTPUT,
+            Program::Named(_) => MAX_USER_OUTPUT,
+            _ => u64::MAX,
+        }
     }
 
     /// The command line. For commands that run code in a pod, the line alone says little, so the

@@ -151,6 +151,20 @@ impl Secret {
         }
     }
 
+    /// Whether it starts with a byte order mark, which nobody can see or type.
+    pub(crate) fn has_mark(&self) -> bool {
+        self.0.starts_with('\u{feff}')
+    }
+
+    /// Why this may not be the secret that was meant, although it would work.
+    pub(crate) fn doubt(&self) -> Option<&'static str> {
+        if self.has_mark() {
+            return Some("it starts with an invisible byte order mark");
+        }
+        placeholder::source_instead(&self.0)
+            .map(|_| "it looks like an unresolved reference or variable")
+    }
+
     pub(crate) fn all_chars(&self, fits: fn(char) -> bool) -> bool {
         self.0.chars().all(fits)
     }
@@ -284,6 +298,12 @@ pub fn from_file(path: &Path) -> Result<Secret> {
     let text = input_file::read_text(path, input_file::Kind::Secrets)
         .map_err(|error| input_file::named(path, &error))?;
     Secret::new(&text).ok_or_else(|| anyhow!("`{}` is empty", path.display()))
+}
+
+/// The secret with the byte order mark that this file starts with, as an earlier mqctl read it.
+pub(crate) fn marked_in_file(path: &Path) -> Option<Secret> {
+    let bytes = input_file::read(path, input_file::Kind::Secrets).ok()?;
+    Secret::new(std::str::from_utf8(&bytes).ok()?).filter(Secret::has_mark)
 }
 
 fn without_quotes(json: &str) -> &str {

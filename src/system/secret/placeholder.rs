@@ -106,7 +106,7 @@ static REFERENCES: LazyLock<[(Regex, Option<&str>); 12]> = LazyLock::new(|| {
 });
 
 /// A Go template action, such as `{{- if .Values.tls }}`.
-pub(super) static TEMPLATE_ACTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"\{\{[^{}\n]*\}\}"));
+pub(crate) static TEMPLATE_ACTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"\{\{[^{}\n]*\}\}"));
 
 /// Passwords can contain brackets too, so only match when they enclose a name, path or expression.
 fn in_brackets(open: &str, close: &str) -> Regex {

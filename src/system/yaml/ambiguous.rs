@@ -1,8 +1,8 @@
 //! Scalars that YAML 1.1 and 1.2 interpret differently. mqctl and Helm use different parsers, so
 //! these must be quoted.
 
-use super::Diagnostic;
 use super::positions::{Node, PositionedValue};
+use super::{Diagnostic, octal_mode};
 
 pub(super) fn collect(
     value: &PositionedValue,
@@ -10,12 +10,12 @@ pub(super) fn collect(
     errors: &mut Vec<Diagnostic>,
 ) {
     match &value.node {
-        Node::Scalar { plain: Some(plain) } => {
+        Node::Scalar { plain: Some(plain), .. } => {
             if let Some(other) = other_reading(plain) {
-                errors.push(Diagnostic::at(value.at, path, quote_advice(other)));
+                errors.push(Diagnostic::at(value.at, path, value_advice(plain, path, other)));
             }
         }
-        Node::Scalar { plain: None } | Node::Unknown => {}
+        Node::Scalar { plain: None, .. } | Node::Unknown => {}
         Node::List(items) => {
             for (index, item) in items.iter().enumerate() {
                 path.push(index.to_string());
@@ -29,7 +29,8 @@ pub(super) fn collect(
                 if entry.key_is_plain
                     && let Some(other) = other_reading(&entry.key)
                 {
-                    errors.push(Diagnostic::at(entry.at, path, quote_advice(other)));
+                    let advice = format!("quote it: some YAML parsers read it as {other}");
+                    errors.push(Diagnostic::at(entry.at, path, advice));
                 }
                 collect(&entry.value, path, errors);
                 path.pop();
@@ -38,8 +39,18 @@ pub(super) fn collect(
     }
 }
 
-fn quote_advice(other: &str) -> String {
-    format!("quote it: some YAML parsers read it as {other}")
+/// Quotes alone would turn a switch or a number into text, and Helm takes `"no"` for true.
+fn value_advice(plain: &str, path: &[String], other: &str) -> String {
+    if let Some(mode) = path.last().and_then(|key| octal_mode(key, plain)) {
+        return format!("write `{mode}`, which is this file mode in decimal");
+    }
+
+    let unambiguous = match plain.to_lowercase().as_str() {
+        "y" | "yes" | "on" => "`true`",
+        "n" | "no" | "off" => "`false`",
+        _ => "it in plain decimal digits",
+    };
+    format!("write {unambiguous}, or quote it if it's text: some YAML parsers read it as {other}")
 }
 
 /// Describes how else a YAML parser might interpret a plain scalar, based on the differences

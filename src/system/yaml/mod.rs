@@ -12,8 +12,9 @@ use serde_json::{Map, Value};
 use crate::text::printable::replace_unprintable;
 use positions::{Node, PositionedValue};
 
-pub(crate) use write::{block, flow, scalar};
+pub(crate) use write::{block, flow, quoted, scalar};
 
+mod aliases;
 mod ambiguous;
 mod positions;
 #[cfg(test)]
@@ -46,7 +47,10 @@ impl Diagnostic {
         Self { path: dotted(path), ..Self::without_path(position, message) }
     }
 
-    fn without_path(position: impl Into<Option<Position>>, message: impl Into<String>) -> Self {
+    pub(crate) fn without_path(
+        position: impl Into<Option<Position>>,
+        message: impl Into<String>,
+    ) -> Self {
         let (position, message) = (position.into(), message.into());
         Self { position, path: String::new(), message, is_incomplete: false }
     }
@@ -57,6 +61,8 @@ pub(crate) struct Document {
     /// Always an object.
     pub(crate) value: Value,
     outline: PositionedValue,
+    /// The keys that a [`literal_mark`] names.
+    pub(crate) literal_keys: Vec<String>,
 }
 
 /// Omits the contents, which may be secret.
@@ -92,6 +98,18 @@ impl Document {
         self.outline.find(path)?.plain()
     }
 
+    /// Whether YAML joins lines of the string at this path, because it spans several without `|`.
+    pub(crate) fn is_folded(&self, path: &[&str]) -> bool {
+        self.outline
+            .find(path)
+            .is_some_and(|it| matches!(it.node, Node::Scalar { is_folded: true, .. }))
+    }
+
+    /// Whether the author says that this key's value only looks like a placeholder.
+    pub(crate) fn is_literal(&self, key: &str) -> bool {
+        self.literal_keys.iter().any(|marked| marked == key)
+    }
+
     /// Reports unquoted scalars and keys that other YAML parsers interpret differently, such as
     /// `no` or `012`.
     pub(crate) fn ambiguous(&self) -> Vec<Diagnostic> {
@@ -99,6 +117,18 @@ impl Document {
         ambiguous::collect(&self.outline, &mut Vec::new(), &mut errors);
         errors
     }
+}
+
+/// The comment on a value that only looks like a placeholder. It names the key, because SOPS moves
+/// comments to a line of their own.
+pub(crate) fn literal_mark(key: &str) -> String {
+    format!("# literal {key}")
+}
+
+fn literal_keys(text: &str) -> Vec<String> {
+    let mark = literal_mark("");
+    let after_marks = text.split(&mark).skip(1).map(str::split_whitespace);
+    after_marks.filter_map(|mut words| words.next().map(str::to_owned)).collect()
 }
 
 /// Parses a file that contains a single mapping.
@@ -128,9 +158,17 @@ pub(crate) fn parse_with_diagnostics(text: &str) -> (Option<Document>, Vec<Diagn
         return (None, errors);
     }
 
+    // Each alias already has its error.
+    if !errors.is_empty() && aliases::expand_too_far(text) {
+        return (None, errors);
+    }
+
     // For duplicate keys, both `serde_yaml` and `positions` keep the last one.
     match serde_yaml::from_str::<Map<String, Value>>(text) {
-        Ok(map) => (Some(Document { value: Value::Object(map), outline }), errors),
+        Ok(map) => {
+            let literal_keys = literal_keys(text);
+            (Some(Document { value: Value::Object(map), outline, literal_keys }), errors)
+        }
         Err(error) => {
             if errors.is_empty() {
                 let position =
@@ -145,12 +183,19 @@ pub(crate) fn parse_with_diagnostics(text: &str) -> (Option<Document>, Vec<Diagn
 
 /// Normalizes a file: no comments, sorted keys, and a single spelling for each value.
 pub(crate) fn canonical(text: &str) -> Option<String> {
-    serde_yaml::to_string(&read(text).ok()?.value).ok()
+    let document = read(text).ok()?;
+    Some(with_marks(block(document.value.as_object()?, 0), &document.literal_keys))
+}
+
+/// Appends a [`literal_mark`] for each key.
+pub(crate) fn with_marks<'a>(text: String, keys: impl IntoIterator<Item = &'a String>) -> String {
+    keys.into_iter().fold(text, |text, key| text + &literal_mark(key) + "\n")
 }
 
 /// Parses another program's file, which must be a mapping or empty but may use any YAML feature.
 /// Errors never quote the file.
 pub(crate) fn parse_lenient(text: &str) -> Result<Value, String> {
+    require_bounded(text)?;
     let value: serde_yaml::Value =
         serde_yaml::from_str(text).map_err(|_| "not valid YAML".to_owned())?;
     let value = serde_json::to_value(value).unwrap_or_default();
@@ -159,6 +204,14 @@ pub(crate) fn parse_lenient(text: &str) -> Result<Value, String> {
     } else {
         Err("not a YAML mapping".to_owned())
     }
+}
+
+/// For a file in which aliases are allowed.
+pub(crate) fn require_bounded(text: &str) -> Result<(), String> {
+    if aliases::expand_too_far(text) {
+        return Err("its aliases (`*name`) stand for more than 16 MiB".to_owned());
+    }
+    Ok(())
 }
 
 /// Parses a multi-document stream, such as a rendered chart. Skips empty documents and stops at the
@@ -182,9 +235,8 @@ fn read_octal_modes(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             for (key, inner) in fields {
-                let digits = inner.as_str().and_then(|text| text.strip_prefix('0'));
-                match (key.as_str(), digits.map(|digits| u32::from_str_radix(digits, 8))) {
-                    ("defaultMode" | "mode", Some(Ok(mode))) => *inner = mode.into(),
+                match (key.as_str(), inner.as_str().and_then(|text| octal_mode(key, text))) {
+                    (_, Some(mode)) => *inner = mode.into(),
                     // These are free-form strings for a storage driver.
                     ("volumeAttributes" | "options", _) => {}
                     _ => read_octal_modes(inner),
@@ -194,6 +246,12 @@ fn read_octal_modes(value: &mut Value) {
         Value::Array(elements) => elements.iter_mut().for_each(read_octal_modes),
         _ => {}
     }
+}
+
+/// The number that a file mode such as `0440` or `0o440` stands for, if `key` takes one.
+pub(crate) fn octal_mode(key: &str, text: &str) -> Option<u32> {
+    let digits = text.strip_prefix('0').filter(|_| matches!(key, "defaultMode" | "mode"))?;
+    u32::from_str_radix(digits.trim_start_matches('o'), 8).ok()
 }
 
 /// Whether [`parse_documents`] finds everything in the stream that Helm finds. Helm accepts some
@@ -300,7 +358,7 @@ pub(crate) fn dotted<T: AsRef<str>>(path: &[T]) -> String {
 /// Rejects oversized files and control characters before parsing.
 fn check_text(text: &str) -> Result<(), Diagnostic> {
     if text.len() > MAX_BYTES {
-        return Err(too_big());
+        return Err(Diagnostic::without_path(None, "larger than 1 MiB"));
     }
 
     match text.char_indices().find(|(_, c)| *c != '\n' && is_forbidden(*c)) {
@@ -309,16 +367,6 @@ fn check_text(text: &str) -> Result<(), Diagnostic> {
         }
         None => Ok(()),
     }
-}
-
-/// The error for a file larger than [`MAX_BYTES`].
-pub(crate) fn too_big() -> Diagnostic {
-    Diagnostic::without_path(None, "larger than 1 MiB")
-}
-
-/// The error for a file that isn't UTF-8. `valid` is the text before the first invalid byte.
-pub(crate) fn not_utf8(valid: &str) -> Diagnostic {
-    Diagnostic::without_path(position_after(valid), "not UTF-8; save the file as UTF-8")
 }
 
 /// Returns the position of the character that follows this text.
@@ -335,7 +383,7 @@ fn is_forbidden(c: char) -> bool {
 
 fn describe_forbidden(c: char) -> String {
     match c {
-        '\u{feff}' => "byte order mark; save the file as UTF-8 without one".to_owned(),
+        '\u{feff}' => "invisible byte order mark; delete it".to_owned(),
         '\0' => "control character U+0000; if the file is UTF-16, save it as UTF-8".to_owned(),
         c => format!("control character U+{:04X}", u32::from(c)),
     }
@@ -345,7 +393,7 @@ fn require_mapping(outline: &PositionedValue) -> Result<(), Diagnostic> {
     let content = match &outline.node {
         Node::Map(_) => return Ok(()),
         Node::List(_) => "a list",
-        Node::Scalar { plain: Some(plain) } if matches!(plain.as_str(), "" | "~" | "null") => {
+        Node::Scalar { plain: Some(plain), .. } if matches!(plain.as_str(), "" | "~" | "null") => {
             "nothing"
         }
         Node::Scalar { .. } | Node::Unknown => "a single value",

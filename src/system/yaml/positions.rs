@@ -24,6 +24,8 @@ pub(super) enum Node {
     /// A scalar, with its text if it's unquoted.
     Scalar {
         plain: Option<String>,
+        /// It spans several lines, and isn't a `|` block.
+        is_folded: bool,
     },
     List(Vec<PositionedValue>),
     Map(Entries),
@@ -62,7 +64,7 @@ impl PositionedValue {
     }
 
     pub(super) fn plain(&self) -> Option<&str> {
-        let Node::Scalar { plain } = &self.node else {
+        let Node::Scalar { plain, .. } = &self.node else {
             return None;
         };
         plain.as_deref()
@@ -72,8 +74,12 @@ impl PositionedValue {
 /// Returns the positions in a single-document file, and any errors. If parsing stops early, there
 /// is no document but at least one error.
 pub(super) fn parse_positions(text: &str) -> (Option<PositionedValue>, Vec<Diagnostic>) {
-    let mut parser =
-        PositionParser { events: Parser::new_from_str(text), path: Vec::new(), errors: Vec::new() };
+    let mut parser = PositionParser {
+        events: Parser::new_from_str(text),
+        last_line: 0,
+        path: Vec::new(),
+        errors: Vec::new(),
+    };
     let outline = parser.document().ok();
     (outline, parser.errors)
 }
@@ -83,6 +89,8 @@ struct Stop;
 
 struct PositionParser<'a> {
     events: Parser<'a, StrInput<'a>>,
+    /// Where the latest event ends.
+    last_line: usize,
     path: Vec<String>,
     errors: Vec<Diagnostic>,
 }
@@ -111,7 +119,10 @@ impl<'a> PositionParser<'a> {
 
     fn next(&mut self) -> Result<(Event<'a>, Position), Stop> {
         match self.events.next() {
-            Some(Ok((event, span))) => Ok((event, (span.start.line(), span.start.col() + 1))),
+            Some(Ok((event, span))) => {
+                self.last_line = span.end.line();
+                Ok((event, (span.start.line(), span.start.col() + 1)))
+            }
             Some(Err(error)) => {
                 let place = (error.marker().line(), error.marker().col() + 1);
                 Err(self.stop(place, safe_message(&error)))
@@ -135,7 +146,8 @@ impl<'a> PositionParser<'a> {
                 self.reject_anchor_and_tag(anchor, tag.as_deref(), at);
                 let plain = (style == ScalarStyle::Plain).then(|| text.into_owned());
                 self.reject_unsupported_number(plain.as_deref().unwrap_or_default(), at);
-                Node::Scalar { plain }
+                let is_folded = style != ScalarStyle::Literal && self.last_line > at.0;
+                Node::Scalar { plain, is_folded }
             }
             Event::SequenceStart(anchor, tag) => {
                 self.reject_anchor_and_tag(anchor, tag.as_deref(), at);
@@ -268,6 +280,8 @@ fn is_string(plain: &str) -> bool {
 fn safe_message(error: &ScanError) -> &str {
     if error.info().contains('`') {
         "a value cannot begin with this character; quote it"
+    } else if error.info().starts_with("comment intercepting") {
+        "this text goes on after a comment; write `|` after its key to keep the lines apart"
     } else {
         error.info()
     }

@@ -13,7 +13,7 @@ fn line(error: &Diagnostic) -> String {
 }
 
 const SECOND: &str = "the file contains a second document; only one is allowed";
-const BOM: &str = "1:1 byte order mark; save the file as UTF-8 without one";
+const BOM: &str = "1:1 invisible byte order mark; delete it";
 
 #[test]
 fn rejects_documents_without_a_mapping() {
@@ -133,9 +133,9 @@ fn finds_ambiguous_words_with_their_keys() {
     assert_eq!(
         found,
         [
-            "1:5 a.0 quote it: some YAML parsers read it as true or false",
+            "1:5 a.0 write `false`, or quote it if it's text: some YAML parsers read it as true or false",
             "2:1 on quote it: some YAML parsers read it as true or false",
-            "2:9 on.b quote it: some YAML parsers read it as a different number",
+            "2:9 on.b write it in plain decimal digits, or quote it if it's text: some YAML parsers read it as a different number",
         ]
     );
 }

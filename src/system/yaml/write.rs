@@ -39,8 +39,12 @@ pub(crate) fn scalar(text: &str) -> String {
     {
         return text.to_owned();
     }
+    quoted(text)
+}
 
-    let mut quoted = String::new();
+/// Formats a string in double quotes, with escapes for the characters that YAML doesn't allow.
+pub(crate) fn quoted(text: &str) -> String {
+    let mut quoted = String::with_capacity(text.len() * 6 + 2);
     for character in Value::from(text).to_string().chars() {
         if is_forbidden(character) {
             quoted.push_str(&format!("\\u{:04x}", u32::from(character)));

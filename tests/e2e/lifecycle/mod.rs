@@ -1,5 +1,6 @@
 //! Installing, changing, stopping and deleting a release, including interruptions and refusals.
 
+mod earlier_versions;
 mod expose;
 mod first_use;
 mod guards;
@@ -24,6 +25,7 @@ pub(crate) fn tests() -> Vec<Test> {
         guards::tests(),
         interrupted::tests(),
         journal::tests(),
+        earlier_versions::tests(),
         first_use::tests(),
         rebuild::tests(),
         killed::tests(),

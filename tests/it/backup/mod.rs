@@ -100,7 +100,7 @@ fn refuses_a_restore_that_cannot_work() {
     let full_name = "rabbit@prodmq-0.prodmq-headless.shop.svc.cluster.local";
     for (pointer, value, words) in [
         ("/format", json!(1), "is truncated"),
-        ("/format", json!(2), "requires a newer version of mqctl"),
+        ("/format", json!(99), "was written by a newer mqctl"),
         ("/copies/0/dir", json!("/var/lib/rabbitmq/../../../etc"), "damaged"),
         ("/copies/0/node", json!(full_name), "only run in namespace `shop`"),
         ("/copies/0/version", json!("4.3.99"), "is from RabbitMQ 4.3.99"),

@@ -118,7 +118,8 @@ fn lists_all_codes() {
     DISK-ALARM           a disk alarm is blocking publishers, or a volume is full
     EPHEMERAL            data is lost whenever a pod is deleted
     NODE-NAME            a broker's node name changes with every new pod
-    WEAK-PASSWORD        a broker with a guessable password is exposed externally
+    MISREAD              some text doesn't have the effect that its author meant
+    WEAK-PASSWORD        a user has a password that anyone would try
     TWO-NODES            the cluster has an even number of brokers
     RETENTION            Kubernetes is set to delete the volumes automatically
     GRACE                a broker doesn't get enough time to shut down
@@ -387,6 +388,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Listener
         | ErrorCode::Loopback
         | ErrorCode::NodeName
+        | ErrorCode::Misread
         | ErrorCode::WeakPassword
         | ErrorCode::VhostClosed
         | ErrorCode::NoEndpoints

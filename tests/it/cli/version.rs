@@ -35,6 +35,7 @@ fn prints_all_versions_as_json() {
         "chart": "1.1.0",
         "chartDigest": "CHART",
         "helm": "v3.19.0",
+        "journalFormat": 4,
         "kubectl": "v1.34.0",
         "mqctl": "VERSION"
       }

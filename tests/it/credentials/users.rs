@@ -206,18 +206,19 @@ fn rejects_a_user_of_another_owner() {
 #[test]
 fn rejects_unusable_passwords() {
     let world = with_users(World::with_secrets());
-    for (key, password, reason) in [
-        ("other", PASSWORD, "has no key `orders`"),
-        ("orders", "", "it is empty"),
-        ("orders", "long-enough\n", "ends with a newline"),
-        ("orders", "long\tenough", "control character"),
-        ("orders", "${ORDERS_PASSWORD}", "an unresolved reference"),
-        ("orders", "Orders", "the username"),
-        ("orders", "changeme", "well-known default"),
-        ("orders", "x7Gq2Lp", "an administrator's password needs at least 8 characters"),
+    // A password that works but is doubtful needs the release name.
+    for (key, password, code, reason) in [
+        ("other", PASSWORD, 78, "has no key `orders`"),
+        ("orders", "", 78, "it is empty"),
+        ("orders", "long-enough\n", 78, "ends with a newline"),
+        ("orders", "long\tenough", 78, "control character"),
+        ("orders", "${ORDERS_PASSWORD}", 64, "an unresolved reference"),
+        ("orders", "Orders", 64, "the username"),
+        ("orders", "changeme", 64, "well-known default"),
+        ("orders", "x7Gq2Lp", 64, "it is an administrator's, and has fewer than 8 characters"),
     ] {
         store(&world, key, password);
-        let output = assert_refusal(&world.run(&["install", "prodmq", "--yes"]), 78);
+        let output = assert_refusal(&world.run(&["install", "prodmq", "--yes"]), code);
         assert!(output.contains(reason), "{output}");
     }
     world.remove("cluster/secret.apps");

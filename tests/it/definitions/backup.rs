@@ -198,13 +198,9 @@ fn import_names_queues_that_it_cannot_change() {
 #[test]
 fn import_checks_the_file_before_it_asks_the_cluster() {
     let world = World::installed();
-    world
-        .write("work/b.json", r#"{"users": [{"name": "admin", "password": "admin", "tags": []}]}"#);
+    world.write("work/b.json", r#"{"users": [{"name": "admin", "password_hash": ""}]}"#);
     let run = world.run(&IMPORT).assert_exit(65);
-    assert!(
-        run.calls.is_empty() && run.stderr.contains("anyone can log in as user `admin`"),
-        "{run}"
-    );
+    assert!(run.calls.is_empty() && run.stderr.contains("has no `tags` field"), "{run}");
 }
 
 /// RabbitMQ 4.0.5 refuses its own export of an operator policy.

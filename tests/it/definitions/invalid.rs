@@ -53,13 +53,13 @@ fn reports_users_with_default_or_unusable_passwords() {
     ]});
     assert_snapshot!(checked(&definitions, "", 65), @r#"
     $ mqctl plan --offline prodmq   [exit 65]
+    warning: `profiles/d.json:4`: `users[0].name`: anyone can log in as user `shop`: the password is the username; set `password_hash` to the output of `rabbitmqctl hash_password` instead
+    warning: `profiles/d.json:9`: `users[1].name`: anyone can log in as administrator `admin`: the password is the username; set `password_hash` to the output of `rabbitmqctl hash_password` instead
+    warning: `profiles/d.json:15`: `users[2].password`: the password for user `MQ_USER` looks like a placeholder, which mqctl doesn't expand; set `password_hash` to the output of `rabbitmqctl hash_password`
     warning: `profiles/d.json:14`: `users[2].name`: `MQ_USER` is a placeholder, which mqctl doesn't expand; use the real name
     warning: `profiles/d.json:20`: `users[3].password_hash`: administrator `clerk` cannot log in without a password hash; after the import, run: rabbitmqctl change_password clerk
     warning: `profiles/d.json:27`: `users[4].password_hash`: user `short` cannot log in: the password hash is 10 bytes instead of 36; after the import, run: rabbitmqctl change_password short
-    error: profiles/d.json has 5 errors
-      4:15  `users[0].name`            anyone can log in as user `shop`: the password is the username; set `password_hash` to the output of `rabbitmqctl hash_password` instead
-      9:15  `users[1].name`            anyone can log in as administrator `admin`: the password is the username; set `password_hash` to the output of `rabbitmqctl hash_password` instead
-     15:19  `users[2].password`        the password for user `MQ_USER` is a placeholder, which mqctl doesn't expand; set `password_hash` to the output of `rabbitmqctl hash_password`
+    error: profiles/d.json has 2 errors
      32:24  `users[5].password_hash`   RabbitMQ will reject user `auditor`: the password hash is not valid base64; set `password_hash` to the output of `rabbitmqctl hash_password`
      35:5   `users[6].tags`            user `untagged` has no `tags` field, which RabbitMQ requires; add `"tags": []`
     "#);
@@ -312,8 +312,8 @@ fn reports_variables_in_any_syntax() {
             "users": [{"name": "ops", "password": password, "tags": []}],
             "vhosts": [{"name": "shop-$STAGE"}],
         });
-        let output = checked(&definitions, "", 65);
-        assert!(output.contains("the password for user `ops` is a placeholder"), "{output}");
+        let output = checked(&definitions, "", 0);
+        assert!(output.contains("for user `ops` looks like a placeholder"), "{output}");
         assert!(output.contains("`vhosts[0].name`: contains a variable"), "{output}");
     }
 }

@@ -29,7 +29,7 @@ fn world() -> World {
         FILE,
         &format!(
             r#"{{"vhosts": [{{"name": "/"}}], "users": [{{"name": "shop", "password_hash": "{HASH}", "tags": []}}, {{"name": "user"}}],
-            "queues": [{{"name": "orders", "vhost": "/", "type": "quorum"}}]}}"#
+            "queues": [{{"name": "orders", "vhost": "/", "arguments": {{"x-queue-type": "quorum"}}}}]}}"#
         ),
     );
     world

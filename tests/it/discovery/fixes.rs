@@ -6,6 +6,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::fixtures::brokers::doctor_probe;
+use crate::fixtures::brokers::with_open_users;
 use crate::fixtures::cluster::edit_object;
 use crate::fixtures::releases::unmanaged_release;
 use crate::harness::objects::{self, PODS};
@@ -232,9 +233,7 @@ fn warns_of_a_well_known_password_behind_a_node_port() {
     edit_object(&world, "service.prodmq", |service| service["spec"]["type"] = json!("NodePort"));
     assert!(!world.run(&["doctor"]).stdout.contains("WEAK-PASSWORD"));
 
-    edit_object(&world, "statefulset.prodmq", |set| {
-        set["spec"]["template"]["spec"]["containers"][1]["env"][1]["value"] = json!("admin");
-    });
+    with_open_users(&world, &["user"]);
     let page = world.run(&["doctor"]).stdout;
     assert!(page.contains("‼ WEAK-PASSWORD") && page.contains("change_password"), "{page}");
 }

@@ -1,6 +1,9 @@
 //! Generates the command reference from the help pages, as well as the output schema.
 
+use std::collections::BTreeSet;
 use std::path::Path;
+
+use serde_json::Value;
 
 use crate::fixtures::commands::{command_paths, help_page};
 use crate::harness::repository_files::files_with_extension;
@@ -55,8 +58,70 @@ fn command_reference_is_up_to_date() {
 
 #[test]
 fn output_schema_is_up_to_date() {
+    const FILE: &str = "docs/reference/output.schema.json";
+
     let schema = mqctl::app::output_schema();
-    assert_up_to_date("docs/reference/output.schema.json", &format!("{schema:#}\n"));
+    let released = std::fs::read_to_string(Path::new(REPOSITORY).join(FILE)).unwrap();
+    let removed = &promises(&serde_json::from_str(&released).unwrap()) - &promises(&schema);
+    assert!(
+        removed.is_empty() || std::env::var_os("MQCTL_BREAK_JSON").is_some(),
+        "scripts may rely on {removed:?}; add an upgrade step to CHANGELOG.md, then run: MQCTL_BREAK_JSON=1 {UPDATE}"
+    );
+    assert_up_to_date(FILE, &format!("{schema:#}\n"));
+}
+
+/// Every field of every kind of result, with its types and its fixed values.
+fn promises(schema: &Value) -> BTreeSet<String> {
+    let mut all = BTreeSet::new();
+    add_promises(schema, schema, "", &mut Vec::new(), &mut all);
+    all
+}
+
+/// `within` has the definitions on the way here, since some refer to themselves.
+fn add_promises<'a>(
+    root: &'a Value,
+    schema: &'a Value,
+    path: &str,
+    within: &mut Vec<&'a str>,
+    all: &mut BTreeSet<String>,
+) {
+    let list = |key: &str| match &schema[key] {
+        Value::Array(values) => values.iter().collect(),
+        Value::Null => Vec::new(),
+        single => vec![single],
+    };
+    let kind = schema["properties"]["kind"]["const"].as_str().filter(|_| path.is_empty());
+    let path = kind.unwrap_or(path);
+
+    if let Some(reference) = schema["$ref"].as_str().filter(|it| !within.contains(it)) {
+        within.push(reference);
+        add_promises(root, root.pointer(&reference[1..]).unwrap(), path, within, all);
+        within.pop();
+    }
+    all.extend(
+        ["type", "enum", "const"].into_iter().flat_map(list).map(|it| format!("{path}: {it}")),
+    );
+    for inner in
+        ["anyOf", "oneOf", "allOf", "items", "additionalProperties"].into_iter().flat_map(list)
+    {
+        add_promises(root, inner, path, within, all);
+    }
+    for (key, field) in schema["properties"].as_object().into_iter().flatten() {
+        all.insert(format!("{path}.{key}"));
+        add_promises(root, field, &format!("{path}.{key}"), within, all);
+    }
+}
+
+#[test]
+fn notices_a_lost_field_and_another_kind() {
+    let schema = mqctl::app::output_schema();
+    for (old, new, lost) in [
+        ("\"chartDigest\"", "\"digest\"", "Version.versions.chartDigest"),
+        ("\"const\":\"Version\"", "\"const\":\"Versions\"", "Version.versions"),
+    ] {
+        let changed = serde_json::from_str(&schema.to_string().replace(old, new)).unwrap();
+        assert!((&promises(&schema) - &promises(&changed)).contains(lost), "{lost}");
+    }
 }
 
 fn assert_up_to_date(file: &str, generated: &str) {

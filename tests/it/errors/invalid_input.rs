@@ -27,18 +27,19 @@ fn utf16(text: &str) -> Vec<u8> {
 
 #[test]
 fn rejects_files_that_are_not_utf8_yaml() {
-    let with_mark = [&[0xff, 0xfe], &utf16(PROFILE)[..]].concat();
     for (bytes, words) in [
-        (&with_mark[..], "  1:1   not UTF-8; save the file as UTF-8"),
         (
-            &utf16(PROFILE),
+            &utf16(PROFILE)[..],
             "  1:2   control character U+0000; if the file is UTF-16, save it as UTF-8",
         ),
         (
-            format!("\u{feff}{PROFILE}").as_bytes(),
-            "  1:1   byte order mark; save the file as UTF-8 without one",
+            format!("{PROFILE}\u{feff}replicas: 1").as_bytes(),
+            "  3:1   invisible byte order mark; delete it",
         ),
-        (b"format: 1\nnamespace: r\xe9seau\n", "  2:13  not UTF-8; save the file as UTF-8"),
+        (
+            b"format: 1\nnamespace: r\xe9seau\n",
+            "not UTF-8 at line 2, column 13; save the file as UTF-8",
+        ),
         (
             b"format: 1\nnamespace: rabbitmq\nstorage:\n\tsize: 8Gi\n",
             "  4:2   tabs disallowed within this context",

@@ -113,7 +113,7 @@ pub fn journal(content: &Value) -> Value {
             "name": "prodmq-mqctl-journal", "namespace": "rabbitmq", "labels": labels,
             "resourceVersion": "1",
         },
-        "data": {"format": "3", "journal.json": content.to_string()},
+        "data": {"format": mqctl::live::journal::FORMAT.to_string(), "journal.json": content.to_string()},
     })
 }
 

@@ -228,13 +228,10 @@ fn rebuild_without_brokers_imports_the_last_backup_of_this_cluster() {
 #[test]
 fn rebuild_deletes_nothing_unless_it_can_import_the_definitions() {
     let world = running();
-    world.object(
-        "definitions.json",
-        &json!({"users": [{"name": "admin", "password": "admin", "tags": []}]}),
-    );
+    world.object("definitions.json", &json!({"users": [{"name": "admin", "password_hash": ""}]}));
     let run = world.run(&REBUILD).assert_exit(65);
     run.assert_unchanged();
-    assert!(run.stderr.contains("anyone can log in as user `admin`"), "{run}");
+    assert!(run.stderr.contains("has no `tags` field"), "{run}");
 
     save_backup(&world, "test_rabbitmq_2020-01-01T00-00-00Z", "older");
     world.truncate_output("*definitions:export*");

@@ -73,7 +73,7 @@ fn rejects_unresolved_references_from_a_source() {
         &["plan", "--offline", "prodmq"],
     );
     assert_eq!(run.code, Some(65), "{run}");
-    assert!(run.stderr.contains("it is an unresolved reference or variable"), "{run}");
+    assert!(run.stderr.contains("it looks like an unresolved reference or variable"), "{run}");
 }
 
 #[test]

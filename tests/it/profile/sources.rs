@@ -70,7 +70,7 @@ fn reports_other_invalid_profiles() {
         ("", "a complete profile needs only two lines"),
         ("format: 1\nnamespace: [\n", "prodmq.yaml has 1 error"),
         ("format: 1\nnamespace: a\nnamespace: b\n", "`namespace`"),
-        ("format: 9\nnamespace: a\n", "this version of mqctl supports format 1, not 9"),
+        ("format: 9\nnamespace: a\n", "format 9 needs a newer mqctl; this one reads format 1"),
         (
             "format: 1\nnamespace: a\nchart: {ref: rabbitmq}\n",
             "expected builtin, operator, REPO/CHART, oci://HOST/CHART, or a path",

@@ -236,8 +236,6 @@ fn no_record_makes_a_stop_or_a_delete_the_first_fix() {
 fn unusable_journals() -> Vec<Value> {
     let mut cut_off = objects::journal(&json!({}));
     cut_off["data"]["journal.json"] = r#"{"operation":"#.into();
-    let mut newer = objects::journal(&json!({"somethingNew": true}));
-    newer["data"]["format"] = "4".into();
 
     let mut other_pod = recovery(&stateful_set_with_policy("Parallel", false));
     other_pod["details"]["lost"] = json!(["database-0"]);
@@ -250,7 +248,7 @@ fn unusable_journals() -> Vec<Value> {
         json!({"outdatedPods": ["x".repeat(1_000_000)]}),
         json!({"migration": {"to": "../production", "retired": false, "toQuorum": false}}),
     ];
-    contents.iter().map(objects::journal).chain([cut_off, newer]).collect()
+    contents.iter().map(objects::journal).chain([cut_off]).collect()
 }
 
 #[test]

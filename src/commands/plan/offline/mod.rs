@@ -89,7 +89,10 @@ impl ProfileCheck {
         let secrets_path = secrets_file::secrets_file_path(&path, &profile::name_of(&path));
         let real_path = secrets_file::real_path(&secrets_path);
         let secrets_path = real_path.as_ref().cloned().unwrap_or(secrets_path);
-        let secrets = real_path.and_then(|path| secrets_file::read_file(&path));
+        let secrets = real_path.and_then(|path| {
+            secrets_file::require_extension(&path)?;
+            secrets_file::read_file(&path)
+        });
         // An encrypted file is safe to commit.
         let in_git = git::FileStatus::read(context.tools.run(&git::status(&secrets_path)))
             .filter(|_| !sops::is_encrypted(&secrets_path));
@@ -177,9 +180,13 @@ impl ProfileCheck {
         }
         problems.extend(self.definitions_problem());
         problems.extend(self.rendering.refusal.clone());
+        problems.extend(self.rendering.too_large.clone());
         problems.extend(self.sources.iter().filter_map(source_error).map(|it| problem(it, None)));
         if let Err(error) = &self.profile {
             problems.push(problem(error.to_string(), error.hint()));
+        }
+        if let Ok(profile) = &self.profile {
+            problems.extend(profile.require_clear_text(|_| false).err());
         }
 
         problems
@@ -212,6 +219,7 @@ impl ProfileCheck {
             lines.extend(dead_values::warnings(profile, &self.dead_values));
         }
         if let Some((_, definitions)) = self.checked_definitions() {
+            lines.extend(definitions.weak_passwords());
             lines.extend(definitions.warnings());
         }
         if let (Ok(profile), Ok(secrets)) = (&self.profile, &self.secrets) {
@@ -262,9 +270,9 @@ impl ProfileCheck {
     }
 
     fn document(&self) -> ProfileCheckDocument<'_> {
-        let closed_port = |refusal: &Failure| ProfileError {
+        let refused = |path, refusal: &Failure| ProfileError {
             position: None,
-            path: "expose.ports",
+            path,
             message: refusal.message.clone(),
         };
         let errors = match &self.profile {
@@ -272,7 +280,13 @@ impl ProfileCheck {
             Err(LoadError::ChartLookup(error)) => {
                 vec![ProfileError { position: None, path: "chart.ref", message: error.to_string() }]
             }
-            _ => self.rendering.refusal.iter().map(closed_port).collect(),
+            Err(LoadError::Unreadable(_)) => Vec::new(),
+            Ok(profile) => {
+                let misread = profile.misread.iter().map(|it| ProfileError::from(&it.diagnostic));
+                let too_large = self.rendering.too_large.iter().map(|it| refused("values", it));
+                let closed = self.rendering.refusal.iter().map(|it| refused("expose.ports", it));
+                misread.chain(too_large).chain(closed).collect()
+            }
         };
         let risks = self
             .rendering
@@ -282,7 +296,11 @@ impl ProfileCheck {
         let definitions = self.definitions.as_ref().map(|(path, checked)| DefinitionsFileCheck {
             path,
             contents: checked.as_ref().ok().map(CheckedDefinitions::summary),
-            errors: checked.iter().flat_map(|it| &it.errors).map(ProfileError::from).collect(),
+            errors: checked
+                .iter()
+                .flat_map(CheckedDefinitions::errors)
+                .map(ProfileError::from)
+                .collect(),
             message: self.definitions_problem().map(|problem| problem.message),
         });
         let sources = self.sources.iter().map(|check| CheckedSource {

@@ -8,6 +8,7 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::ports::{self, ClosedPort};
 use crate::diagnosis::forecast::{first_user, lint};
 use crate::error::Failure;
+use crate::helm::record_size;
 use crate::live::preview::profile_objects::{ObjectSource, render_objects};
 use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
@@ -22,6 +23,7 @@ pub(super) struct RenderingCheck {
     pub(super) objects: Vec<Value>,
     pub(super) risks: Vec<Finding>,
     pub(super) refusal: Option<Failure>,
+    pub(super) too_large: Option<Failure>,
     /// Warnings about listeners that clients couldn't reach.
     pub(super) unreachable: Vec<Text>,
     /// Why the chart wasn't rendered. That's no error, since it may need a cluster or a network.
@@ -58,7 +60,8 @@ impl RenderingCheck {
         let revision = RenderedRelease::new(objects.clone());
         let refusal = ClosedPort::refusal(&ClosedPort::predict(release, &revision), profile);
         let unreachable = ports::of_chart(release, &revision);
-        Ok(Self { objects, risks, refusal, unreachable, unrendered })
+        let too_large = record_size::require_storable(&profile.chart_values(), &objects).err();
+        Ok(Self { objects, risks, refusal, too_large, unreachable, unrendered })
     }
 
     pub(super) fn warning(&self) -> Option<String> {

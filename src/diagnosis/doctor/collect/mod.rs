@@ -8,6 +8,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use crate::context::Context;
+use crate::definitions::DefinitionsFile;
 use crate::diagnosis::catalog::MESSAGES;
 use crate::diagnosis::doctor::rules::{self, missing_objects};
 use crate::diagnosis::doctor::snapshot::{Snapshot, SnapshotInput};
@@ -46,6 +47,7 @@ use crate::system::process::CommandOutput;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 use crate::system::yaml;
+use user_logins::Logins;
 
 mod history;
 mod user_logins;
@@ -128,9 +130,12 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         snapshot.cluster.storage_classes = context.tools.local.unrecorded(fetch);
     }
     if !release.profile.users.is_empty() {
-        let fetch = || user_logins::find_refused(&context.tools, release, &snapshot.cluster);
+        let fetch = || user_logins::test(&context.tools, release, &snapshot.cluster);
         match context.tools.local.unrecorded(fetch) {
-            Ok(refused) => snapshot.refused_users = refused,
+            Ok(Logins { refused, marked }) => {
+                snapshot.refused_users = refused;
+                snapshot.marked_users.extend(marked);
+            }
             Err(error)
                 if matches!(kind_of(&error), ErrorKind::TimedOut | ErrorKind::Unreachable) =>
             {
@@ -142,6 +147,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         }
     }
 
+    snapshot.misread_definitions = DefinitionsFile::misread_in(&release.profile);
     snapshot.password_changes = PasswordChange::all(release, &snapshot.cluster);
     let fetch = || fetch_old_passwords(context, release, &snapshot);
     snapshot.old_passwords = context.tools.local.unrecorded(fetch);
@@ -207,7 +213,7 @@ fn fetch_boot_definitions(
         status.login == Some(false)
             || has_closed_vhost
             || has_refusals
-            || snapshot.has_weak_password
+            || snapshot.open_users().is_some_and(|(_, users)| !users.is_empty())
     };
 
     for (broker, status) in snapshot.in_service() {

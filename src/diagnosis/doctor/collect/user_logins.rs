@@ -14,14 +14,18 @@ use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::users::{self};
 
-/// Returns the users whose password is rejected, each mapped to the Secret that holds it.
-pub(super) fn find_refused(
-    tools: &Tools,
-    release: &Release,
-    state: &ClusterState,
-) -> Result<BTreeMap<String, String>> {
+#[derive(Default)]
+pub(super) struct Logins {
+    /// The users that a broker rejects, each with the Secret that has its password.
+    pub(super) refused: BTreeMap<String, String>,
+    /// The users whose password starts with a byte order mark.
+    pub(super) marked: Vec<String>,
+}
+
+/// Tries the password that each application would use.
+pub(super) fn test(tools: &Tools, release: &Release, state: &ClusterState) -> Result<Logins> {
     let Release { profile, target, names } = release;
-    let Some(pod) = state.ready().next() else { return Ok(BTreeMap::new()) };
+    let Some(pod) = state.ready().next() else { return Ok(Logins::default()) };
 
     let generated = GeneratedPasswords::resolve(profile, state)?;
     let mut passwords = fetch_passwords(tools, release, state.namespace, &generated)?;
@@ -41,10 +45,13 @@ pub(super) fn find_refused(
         }
     }
 
+    let with_mark = passwords.by_user.iter().filter(|(_, password)| password.has_mark());
+    let marked = with_mark.map(|(user, _)| user.clone()).collect();
+
     let query = users::query(&profile.users, &Arc::new(passwords));
     let answer = query.ask(tools, &release.target, pod)?;
     let report = answer.map_err(|reason| Failure::new(ErrorKind::Unreachable, reason))?;
 
     secrets.retain(|name, _| report.existing.iter().any(|user| user.name == *name && !user.login));
-    Ok(secrets)
+    Ok(Logins { refused: secrets, marked })
 }

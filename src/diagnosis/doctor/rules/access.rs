@@ -8,11 +8,15 @@ use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::finding::ClientEffect;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
-use crate::rabbitmq::users::GUEST;
+use crate::rabbitmq::users::{ApplicationUser, GUEST};
+use crate::text::plurals::named;
 use crate::text::printable::one_line;
 use crate::text::{Command, mqctl};
 
-const LOCKS_OUT: &str = "clients that use the current password will be locked out";
+/// Any further users are only named.
+const MAX_WEAK_USERS: usize = 5;
+
+pub(super) const LOCKS_OUT: &str = "clients that use the current password will be locked out";
 
 /// Symptom: logins fail with `invalid credentials`, 401 or `ACCESS_REFUSED`.
 /// Cause: a broker reads the password only on first boot and stores it on its volume. The password
@@ -93,38 +97,62 @@ pub(super) fn application_passwords(snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 /// Symptom: none, until someone tries the password.
-/// Cause: the default user has a password from a tutorial, and a Service exposes the brokers
-/// outside the cluster.
+/// Cause: a user has a password from a tutorial.
 /// Source: RabbitMQ documentation, Production Deployment Guidelines, "Users".
-pub(super) fn weak_password(snapshot: &Snapshot) -> Option<Finding> {
-    if !snapshot.has_weak_password {
-        return None;
+pub(super) fn weak_passwords(snapshot: &Snapshot) -> Vec<Finding> {
+    let Some((broker, users)) = snapshot.open_users() else { return Vec::new() };
+    let service = snapshot.cluster.open_services.first().or(snapshot.cluster.external.as_ref());
+    let who = if service.is_some() { "anyone outside the cluster" } else { "anyone" };
+    let exposure =
+        service.map(|it| format!("Service {} is a {}", it.metadata.name, it.service_type()));
+
+    let (listed, others) = users.split_at(users.len().min(MAX_WEAK_USERS));
+    let mut findings = Vec::new();
+    for user in listed {
+        let title = format!("{who} can guess the password for `{}`", one_line(user));
+        let finding = Finding::warning(ErrorCode::WeakPassword, title)
+            .evidence("it's the username or a well-known default")
+            .evidence_lines(exposure.clone())
+            .fix(new_password(snapshot, broker, user))
+            .risk(LOCKS_OUT);
+        findings.push(finding);
     }
-
-    let service = &snapshot.cluster.open_services.first()?;
-    let user = &snapshot.profile.credentials.username;
-    let broker =
-        snapshot.running().find(|it| it.status().is_some_and(|it| it.login == Some(true)))?;
-
-    let fix = if let Some(file) = snapshot.definitions_with_user(user) {
-        definitions::set_password(snapshot, file, user)
-    } else if snapshot.profile.discovered.is_some() {
-        Fix::operation(change_password(snapshot, broker)).note("prompts for a new password")
-    } else {
-        Fix::operation(mqctl!["credentials", "rotate", snapshot.profile.name])
-    };
-    let title =
-        format!("anyone outside the cluster can guess the password for `{}`", one_line(user));
-    let finding = Finding::warning(ErrorCode::WeakPassword, title)
-        .evidence(format!("Service {} is a {}", service.metadata.name, service.service_type()))
-        .fix(fix)
-        .risk(LOCKS_OUT);
-    Some(finding)
+    if let Some(last) = findings.pop() {
+        let others: Vec<String> =
+            others.iter().map(|user| format!("`{}`", one_line(user))).collect();
+        let more = (!others.is_empty()).then(|| format!("the same goes for {}", named(&others)));
+        findings.push(last.evidence_lines(more));
+    }
+    findings
 }
 
-fn change_password(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Command {
+/// How to give a user another password, so that it lasts.
+pub(super) fn new_password(snapshot: &Snapshot, broker: &BrokerSnapshot, user: &str) -> Fix {
+    let profile = &snapshot.profile;
+    if let Some(file) = snapshot.definitions_with_user(user) {
+        return definitions::set_password(snapshot, file, user);
+    }
+
+    let rotate = mqctl!["credentials", "rotate", profile.name];
+    match profile.users.iter().find(|managed| managed.name == user).map(ApplicationUser::secret) {
+        Some(Some(secret)) => Fix::manual(format!("put a new password into Secret {secret}"))
+            .then(Fix::operation(mqctl!["upgrade", profile.name])),
+        Some(None) => Fix::operation(rotate.args(["--user", user])),
+        None if user == profile.credentials.username && profile.discovered.is_none() => {
+            match &profile.credentials.password {
+                Some(source) => Fix::manual(format!("put a new password into {source}"))
+                    .then(Fix::operation(rotate)),
+                None => Fix::operation(rotate),
+            }
+        }
+        None => Fix::operation(change_password(snapshot, broker, user))
+            .note("prompts for a new password"),
+    }
+}
+
+fn change_password(snapshot: &Snapshot, broker: &BrokerSnapshot, user: &str) -> Command {
     let ctl = mqctl!["ctl", snapshot.profile.name, "--broker", broker.name(), "--"];
-    ctl.args(["change_password", "--", &snapshot.profile.credentials.username])
+    ctl.args(["change_password", "--", user])
 }
 
 /// In a release that mqctl doesn't manage, clients may have their own users, and the default user
@@ -137,7 +165,7 @@ fn default_user_password(snapshot: &Snapshot) -> Option<Finding> {
     })?;
 
     let title = format!("the brokers reject the pods' password for `{}`", one_line(user));
-    let change = change_password(snapshot, broker);
+    let change = change_password(snapshot, broker, user);
     let fails_probe = broker.refuses_probe_login();
 
     let mut causes = [

@@ -40,6 +40,7 @@ mod journal;
 mod lint;
 mod logged;
 mod memory;
+mod misread;
 pub(crate) mod missing_objects;
 mod node_name;
 mod not_ready;
@@ -91,6 +92,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Release, Release(release::scaled_down)),
     (Layer::Release, Release(release::even_number)),
     (Layer::Release, Release(release::old_template)),
+    (Layer::Release, Several(misread::files)),
     (Layer::Admission, Release(missing_objects::referenced)),
     (Layer::Admission, Release(scheduling::admission)),
     (Layer::Scheduling, Verdict(&[ErrorCode::NodeLost])),
@@ -169,7 +171,8 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Access, Several(client_path::ingresses::misrouted)),
     (Layer::Access, Release(client_path::streams::redirect)),
     (Layer::Access, Release(access::password)),
-    (Layer::Access, Release(access::weak_password)),
+    (Layer::Access, Several(access::weak_passwords)),
+    (Layer::Access, Several(misread::marked_passwords)),
     (Layer::Access, Several(exposure::plaintext)),
     (Layer::Access, Several(access::application_passwords)),
     (Layer::Access, Release(serving::closed_vhosts)),

@@ -41,11 +41,11 @@ use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::log::{Logs, trusted};
 use crate::rabbitmq::queues::ClusterQueues;
-use crate::rabbitmq::well_known_passwords::DEFAULTS;
 use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::system::timestamp::Timestamp;
 use crate::system::units::parse_bytes;
+use crate::system::yaml::Diagnostic;
 use crate::text::{Command, mqctl};
 
 pub(super) mod boot_failure;
@@ -123,8 +123,10 @@ pub struct Snapshot {
     pub correction: Option<Correction>,
     /// The command to run if the brokers reject the profile's password.
     pub password_fix: Fix,
-    /// The first user's password is its own name or a well-known default.
-    pub has_weak_password: bool,
+    /// The users whose password starts with a byte order mark.
+    pub marked_users: Vec<String>,
+    /// What RabbitMQ ignores in the profile's definitions file.
+    pub misread_definitions: Vec<Diagnostic>,
     /// The location and fingerprint of each Erlang cookie stored outside the brokers.
     pub cookies: Vec<(CookieSource, Fingerprint)>,
 }
@@ -202,6 +204,12 @@ impl Snapshot {
         let problems =
             Health { expected, target, names, state: &cluster, answers, secrets: local }.problems();
 
+        let has_marked_password = cluster
+            .secret
+            .iter()
+            .chain([local])
+            .any(|secrets| secrets.get(SecretKind::Password).is_some_and(Secret::has_mark));
+
         let workload = if profile.is_deployment() { "Deployment" } else { "StatefulSet" };
         let services = objects.iter().filter(|object| object["kind"] == "Service");
         let evidence = brokers.iter().map(|broker| broker.evidence.clone()).collect();
@@ -228,10 +236,10 @@ impl Snapshot {
             rollback_reviews: BTreeMap::new(),
             correction: None,
             password_fix: password_fix(profile, &cluster, local),
-            has_weak_password: local.get(SecretKind::Password).is_some_and(|password| {
-                let password = password.reveal();
-                password == profile.credentials.username || DEFAULTS.contains(&password)
-            }),
+            marked_users: Vec::from_iter(
+                has_marked_password.then(|| profile.credentials.username.clone()),
+            ),
+            misread_definitions: Vec::new(),
             cookies: stored_cookies(profile, &cluster, local),
             profile: profile.clone(),
             names: names.clone(),
@@ -251,6 +259,11 @@ impl Snapshot {
     /// The responses of the running brokers.
     pub(crate) fn statuses(&self) -> impl Iterator<Item = &BrokerStatus> {
         self.running().filter_map(BrokerSnapshot::status)
+    }
+
+    /// A broker that could check the passwords, and the users whose password it guessed.
+    pub(crate) fn open_users(&self) -> Option<(&BrokerSnapshot, &[String])> {
+        self.running().find_map(|broker| Some((broker, broker.status()?.open_users.as_deref()?)))
     }
 
     /// The impaired queues, according to the broker that sees the fewest problems.

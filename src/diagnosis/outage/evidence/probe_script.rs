@@ -203,6 +203,7 @@ pub(crate) fn doctor_script(
             Detail::Names,
             Detail::DeclaredPlugins,
             Detail::OrphanedQueues,
+            Detail::OpenUsers,
         ])
         .call(username, secrets);
     with_calls(pod, variables(pod, names, "yes", &names.pods), Some(status))

@@ -4,8 +4,7 @@
 //! They're sensitive, so they go in a separate file. The manifest only records its checksum.
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
-use std::{fmt, io};
+use std::fmt;
 
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
@@ -13,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::repository::Backup;
+use super::repository::{Backup, read_json};
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::{Kind, ObjectName};
 use crate::profile::Release;
@@ -26,13 +25,13 @@ pub(crate) mod collect;
 pub(crate) mod files;
 
 const FILE: &str = "attachments.json";
-const MAX_FILE_SIZE: u64 = 64 << 20;
 
 /// Kubernetes and Helm act on Secrets of these types, so a forged backup must not create them.
 const RESERVED_TYPES: [&str; 3] =
     ["bootstrap.kubernetes.io/token", "helm.sh/release.v1", "kubernetes.io/service-account-token"];
 
 #[derive(Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Attachments {
     /// Keyed by kind and name, such as `secret/ldap`.
@@ -43,6 +42,7 @@ pub(crate) struct Attachments {
 
 /// A Secret or ConfigMap without its metadata, which could make a controller act on it.
 #[derive(Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 struct Content {
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
@@ -54,9 +54,11 @@ struct Content {
 
 impl Attachments {
     pub(crate) fn read(backup: &Backup) -> Result<Self> {
-        let expected = &backup.manifest.attachments_sha256;
+        let Some(expected) = &backup.manifest.attachments_sha256 else {
+            return Ok(Self::default());
+        };
         backup.repository.get(&backup.entry, FILE, &mut |file| {
-            let text = io::read_to_string(file.take(MAX_FILE_SIZE))?;
+            let text = read_json(file)?;
             ensure!(checksum(&text) == *expected, "the checksum doesn't match");
             // The parser's error could quote a secret.
             serde_json::from_str(&text).ok().context("the file is damaged")

@@ -107,7 +107,7 @@ pub(crate) fn plan(
     require_restorable(&manifest)?;
 
     let attachments = Collected::fetch(context, &volumes, &manifest.profile, &repository)?;
-    manifest.attachments_sha256 = attachments.checksum()?;
+    manifest.attachments_sha256 = Some(attachments.checksum()?);
 
     // Compare the release with its earlier backups to find the ones that must be kept.
     let entry = Entry::new(target, now);
@@ -288,8 +288,7 @@ fn describe_release(volumes: &Volumes<'_>) -> Manifest {
         pull_secrets.into_iter().flatten().filter_map(|secret| secret["name"].as_str());
 
     // Prefer the applied profile, which matches the volumes. The file may have changed since.
-    let recorded = state.secret_annotations.profile.clone().filter(|text| !text.is_empty());
-    let recorded = recorded.unwrap_or_else(|| record::encode(profile));
+    let recorded = state.secret_annotations.profile.as_deref().and_then(record::decode);
     let username = state.secret_annotations.username.as_ref();
 
     Manifest {
@@ -300,7 +299,7 @@ fn describe_release(volumes: &Volumes<'_>) -> Manifest {
         resources: broker["resources"].clone(),
         mount: names.volume.clone(),
         claim_annotations: state.volume_annotations().unwrap_or_default(),
-        profile: record::decode(&recorded).unwrap_or_default(),
+        profile: recorded.unwrap_or_else(|| record::text(profile)),
         rehearsal_of: profile.rehearsal_of.clone(),
         username: username.unwrap_or(&profile.credentials.username).clone(),
         ..Manifest::default()

@@ -18,9 +18,9 @@ use crate::live::state::ClusterState;
 use crate::live::state::backup::{BackupId, BackupRecord};
 use crate::profile::backup::Location;
 use crate::system::dns_names::is_dns_label;
-use crate::system::git_ignore;
 use crate::system::process::CommandRunner;
 use crate::system::timestamp::Timestamp;
+use crate::system::{git_ignore, input_file};
 use crate::text::plurals::named;
 use crate::text::printable::one_line;
 use restic::Restic;
@@ -38,8 +38,6 @@ const VERIFIED: &str = "verified-";
 /// A file name prefix, followed by the UID of mqctl's Secret. Releases in two clusters can share a
 /// name and namespace, and must not delete each other's backups.
 const ORIGIN: &str = "origin-";
-/// In bytes. A manifest takes about 200 bytes per queue.
-const MAX_MANIFEST_SIZE: u64 = 64 << 20;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Repository {
@@ -199,9 +197,7 @@ impl Repository {
     /// # Errors
     /// The manifest is damaged, or an archive is missing.
     pub(crate) fn read(&self, entry: &Entry) -> Result<Backup> {
-        let manifest = self.get(entry, MANIFEST, &mut |file| {
-            Manifest::parse(&std::io::read_to_string(file.take(MAX_MANIFEST_SIZE))?)
-        })?;
+        let manifest = self.get(entry, MANIFEST, &mut |file| Manifest::parse(&read_json(file)?))?;
         for copy in &manifest.copies {
             entry.file(&copy.archive())?;
         }
@@ -271,6 +267,12 @@ impl Repository {
             Location::Restic(place) => Restic(&self.tools, place).delete(&handles),
         }
     }
+}
+
+/// Reads the manifest or the attachments.
+pub(super) fn read_json(file: &mut dyn Read) -> Result<String> {
+    let bytes = input_file::read_stream(file, input_file::Kind::Backup)?;
+    Ok(std::str::from_utf8(&bytes).context("the file is damaged")?.to_owned())
 }
 
 /// This applies to `--repository` too, because the user may have pasted it.

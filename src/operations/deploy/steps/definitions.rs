@@ -58,14 +58,16 @@ impl PendingDefinitions {
             kept_passwords::choose(context, target)
         };
         let file = DefinitionsFile::new(profile_file(profile)?, profile);
-        let checked = DefinitionsFile { other_passwords, ..file }.examine(profile)?;
+        let mut checked = DefinitionsFile { other_passwords, ..file }.examine(profile)?;
+        if request.opt_ins.brings_back {
+            checked.accept_as_before();
+        } else if request.state.is_outage() && !prunes {
+            checked.accept_ignored_lists();
+        }
         if request.state.secret_annotations.booted.is_none() {
             return Self::first_import(context, request, checked);
         }
         if prunes {
-            if let Some(failure) = checked.failure() {
-                return Err(failure.into());
-            }
             require_ready_pod(profile, request.state)?;
         }
 
@@ -83,6 +85,11 @@ impl PendingDefinitions {
                 return Ok(Self { late_import, warnings: vec![warning], ..Self::default() });
             }
         };
+
+        checked.accept_existing(&exported);
+        if let Some(failure) = checked.failure().filter(|_| prunes) {
+            return Err(failure.into());
+        }
 
         let broker = after_rollout(request, pod, exported.version());
         let diff = compare(context, broker, &checked.content, &exported)?;
@@ -104,7 +111,7 @@ impl PendingDefinitions {
     fn first_import(
         context: &Context,
         request: &ChangeRequest<'_>,
-        checked: CheckedDefinitions,
+        mut checked: CheckedDefinitions,
     ) -> Result<Self> {
         let state = request.state;
         let target = &request.release.target;
@@ -114,6 +121,8 @@ impl PendingDefinitions {
         let mut kept_passwords = Vec::new();
         let (import, warnings) = match exported {
             Some((pod, Ok(exported))) => {
+                checked.accept_existing(&exported);
+
                 // The whole file goes in, including the permissions that the diff would keep.
                 let changes = PermissionChanges::of(&checked.content, Some(&exported));
                 let broker = after_rollout(request, pod, exported.version());
@@ -196,13 +205,14 @@ struct LateImport {
 }
 
 impl LateImport {
-    fn step(profile: &Profile, checked: CheckedDefinitions) -> Step {
+    fn step(profile: &Profile, mut checked: CheckedDefinitions) -> Step {
         let file = checked.definitions.clone();
         let name = file.file.file_name().unwrap_or_default().to_string_lossy();
         let detail = format!("{name}: whatever is missing or different once the brokers are up");
 
         // Any of the file's users may turn out to be new. An invalid file mustn't block a repair,
         // so it only fails the step itself.
+        checked.accept_as_before();
         let access = checked.import().map(|import| import.access).unwrap_or_default();
         Step::changes(Verb::IMPORT, "definitions", detail)
             .effects(access)
@@ -221,7 +231,12 @@ impl Task for LateImport {
         let pod = target.first_pod();
 
         let exported = backup::fetch(run.context, target, &pod)?;
-        let checked = self.file.clone().examine(&self.profile)?;
+        let mut checked = self.file.clone().examine(&self.profile)?;
+        checked.accept_existing(&exported);
+        checked.accept_ignored_lists();
+        if self.file.other_passwords == OtherPasswords::Restore {
+            checked.accept_as_before();
+        }
         let broker = Broker::exporter(target, &pod, &exported);
         let diff = compare(run.context, broker, &checked.content, &exported)?;
         drop(exported);
@@ -229,7 +244,8 @@ impl Task for LateImport {
         kept_passwords::report(run, &diff.kept_passwords);
 
         let Some(import) = checked.import_only(diff)? else { return Ok(()) };
-        if let Some(harm) = import.harm {
+        let weak = import.weak_passwords.first().cloned();
+        if let Some(harm) = import.harm.map(|harm| harm.to_string()).or(weak) {
             let message = format!("the brokers are up, but the import needs confirmation: {harm}");
             let hint = mqctl!["plan", self.profile.name].comment("review it, then upgrade again");
             return Err(Failure::new(ErrorKind::Mismatch, message).hint(hint).into());

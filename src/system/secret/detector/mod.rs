@@ -149,13 +149,29 @@ fn has_password(login: &str) -> bool {
     login.split_once(':').is_some_and(|(_, password)| !is_harmless(password))
 }
 
-/// Whether a secret key's value is harmless: empty, a variable, a template or a file path.
+/// Whether a secret key's value is harmless: empty, encrypted, a variable, a template or a file
+/// path.
 pub(crate) fn is_harmless(value: &str) -> bool {
     let value = value.trim_start();
     let bare = without_opening(value);
     let first_word = bare.split(ends_word).next().unwrap_or_default();
 
-    is_empty_literal(value) || is_placeholder(bare) || is_path(first_word) || is_variable(bare)
+    is_empty_literal(value)
+        || is_placeholder(bare)
+        || is_path(first_word)
+        || is_variable(bare)
+        || is_protected(value)
+}
+
+/// RabbitMQ's value encryption, in advanced.config and in rabbitmq.conf, and the two ways to keep
+/// its passphrase out of the file. Source: RabbitMQ documentation, Configuration Value Encryption.
+fn is_protected(value: &str) -> bool {
+    static FORMS: LazyLock<Regex> = LazyLock::new(|| {
+        pattern(
+            r#"^(\{\s*encrypted\s*,|\{\s*file\s*,\s*"|prompt\s*\}|'?encrypted:[A-Za-z0-9+/]{40})"#,
+        )
+    });
+    value.starts_with(['{', 'p', 'e', '\'']) && FORMS.is_match(value)
 }
 
 /// Skips leading quotes, an HTTP authorization scheme, and the `<<` that opens a binary.

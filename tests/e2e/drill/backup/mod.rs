@@ -6,7 +6,7 @@ mod changes;
 mod delays;
 mod failures;
 mod isolation;
-mod object_store;
+pub(crate) mod object_store;
 mod old_release;
 mod volumes;
 

@@ -189,6 +189,14 @@ fn write_secret(world: &World, password: &str) {
     world.namespace.apply(&[secret]);
 }
 
+/// Like [`serve`], with a repository that both mqctl and the job can use.
+pub(crate) fn serve_repository(world: &mut World) -> (Running, String) {
+    world.variables = variables(PASSWORD);
+    let (server, repository) = serve(world);
+    write_secret(world, PASSWORD);
+    (server, repository)
+}
+
 /// Starts Garage on this machine's end of the link to the cluster. Returns the process and the
 /// repository.
 fn serve(world: &World) -> (Running, String) {

@@ -1,0 +1,135 @@
+//! Asks the mqctl in an image which journal format it reads.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use serde_json::{Value, json};
+
+use crate::chart::ResourceNames;
+use crate::engine::execution::Execution;
+use crate::engine::{Task, wait};
+use crate::error::code::ErrorCode;
+use crate::kube::kubectl;
+use crate::kube::objects::{self, Kind, ObjectName};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::journal::FORMAT;
+use crate::live::refusals::refusal;
+use crate::live::state::{BrokerPod, PodState};
+use crate::system::process::StdinPart;
+use crate::system::units::format_duration;
+use crate::text::printable::one_line;
+
+/// Covers an image pull.
+const LIMIT: Duration = Duration::from_secs(300);
+const CONTAINER: &str = "version";
+
+#[derive(Debug)]
+pub(super) struct ImageTest {
+    /// The job's current pod, which the cluster is known to admit.
+    pub(super) pod_template: Value,
+    pub(super) image: String,
+}
+
+impl Task for ImageTest {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.create(target), delete(target)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let target = &run.plan.target;
+        run.require(delete(target).command())?;
+        let format = self.fetch_format(run);
+        run.run(delete(target).command()).ok();
+        run.context.stop_if_interrupted()?;
+
+        let image = &self.image;
+        let problem = match format {
+            Ok(Some(format)) if format >= FORMAT => return Ok(()),
+            Ok(_) => format!("the mqctl in `{image}` is too old to read journal format {FORMAT}"),
+            Err(error) => format!("could not run `{image}`: {}", one_line(&format!("{error:#}"))),
+        };
+        let failure = refusal(ErrorCode::Backup, &format!("`backup.image`: {problem}"));
+        Err(failure.hint(super::update_image()).into())
+    }
+}
+
+impl ImageTest {
+    /// `None` for a version that doesn't say.
+    fn fetch_format(&self, run: &Execution<'_>) -> Result<Option<u64>> {
+        let target = &run.plan.target;
+        run.require(self.create(target).command())?;
+        let job = run.read(&kubectl::get(target, &[job_name(target).to_string()])).require()?.pop();
+        let uid = job.as_ref().and_then(|job| job["metadata"]["uid"].as_str());
+        let selector = format!("controller-uid={}", uid.context("its Job is gone")?);
+
+        let limit = run.plan.short_timeout(LIMIT);
+        let mut finished = None;
+        wait::poll(run, limit, || {
+            let pods = run.read(&kubectl::list_all(target, "pods").with_labels(&selector));
+            finished = pods.require()?.pop().map(|pod| if_finished(&pod)).transpose()?.flatten();
+            Ok(Some(finished.is_some()))
+        })?;
+        let pod =
+            finished.with_context(|| format!("it didn't finish in {}", format_duration(limit)))?;
+
+        let in_job = Target { container: CONTAINER.to_owned(), ..target.clone() };
+        let log = run.require(&kubectl::logs(&in_job, &pod, false))?;
+        let printed: Value = serde_json::from_str(&log.stdout).unwrap_or_default();
+        Ok(printed["versions"]["journalFormat"].as_u64())
+    }
+
+    /// The pod gets no credentials, and nothing but its admission settings from the old one. If
+    /// mqctl is killed, Kubernetes removes it.
+    fn create(&self, target: &Target) -> Op {
+        let old = &self.pod_template["spec"];
+        let spec = json!({
+            "restartPolicy": "Never",
+            "automountServiceAccountToken": false,
+            "imagePullSecrets": old["imagePullSecrets"],
+            "securityContext": old["securityContext"],
+            "containers": [{
+                "name": CONTAINER,
+                "image": self.image,
+                "command": ["mqctl", "version", "--output=json"],
+                "resources": old["containers"][0]["resources"],
+                "securityContext": old["containers"][0]["securityContext"],
+            }],
+        });
+
+        let name = job_name(target);
+        let job = json!({
+            "apiVersion": "batch/v1",
+            "kind": "Job",
+            "metadata": {"name": name.name, "labels": target.own_labels()},
+            "spec": {
+                "backoffLimit": 0,
+                "activeDeadlineSeconds": LIMIT.as_secs() + 10,
+                "ttlSecondsAfterFinished": 60,
+                "template": {"metadata": self.pod_template["metadata"], "spec": spec},
+            },
+        });
+        kubectl::apply(target, &[name], vec![StdinPart::Text(job.to_string())])
+    }
+}
+
+/// Returns the pod's name once its container has exited successfully.
+fn if_finished(object: &Value) -> Result<Option<String>> {
+    let pod = BrokerPod::read(object, CONTAINER)?;
+    if let Some(PodState::ImagePullFailed(reason)) = pod.obstacle() {
+        bail!("{reason}");
+    }
+
+    let status = pod.object.status.container(CONTAINER);
+    let Some(end) = status.and_then(|it| it.state.terminated.as_ref()) else { return Ok(None) };
+    ensure!(end.exit_code == 0, "`mqctl version` exited with {} {}", end.exit_code, end.message);
+    Ok(Some(objects::name(object).to_owned()))
+}
+
+fn job_name(target: &Target) -> ObjectName {
+    Kind::Job.named(&format!("{}-mqctl-image", target.release))
+}
+
+fn delete(target: &Target) -> Op {
+    kubectl::delete(target, &[job_name(target)])
+}
