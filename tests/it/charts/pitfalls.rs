@@ -102,10 +102,14 @@ fn rejects_a_password_that_the_chart_would_change() {
         "the chart puts it unescaped in a URL and a sed script; use only letters, digits and -._~";
     let unquoted = "the chart's probes pass it to a shell unquoted; it cannot contain whitespace or any \
          of * ? [ ] \\";
+    let variable = "the chart passes it in a variable that RabbitMQ doesn't read as UTF-8; use only \
+         ASCII characters";
     for (family, password, why) in [
         ("stable", "p@ss/word", url),
         ("bitnami", "two words", unquoted),
         ("bitnami", "p*ssword", unquoted),
+        ("cloudpirates", "grün-und-lang", variable),
+        ("groundhog2k", "grün-und-lang", variable),
     ] {
         let world = fresh(family);
         world.secrets_file(COOKIE, password);
