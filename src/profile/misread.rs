@@ -1,6 +1,6 @@
 //! Finds text in a profile that YAML, RabbitMQ or Kubernetes would read differently than it was
 //! meant. The profile stays valid, because a release may be running with such text already. Only
-//! applying it anew is refused.
+//! text that isn't deployed yet is refused.
 
 use std::sync::LazyLock;
 
