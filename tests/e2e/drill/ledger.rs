@@ -1,6 +1,7 @@
 //! An application that publishes numbered messages, and remembers each one that a broker has
 //! confirmed. Their sizes vary, and some of them are delayed through a chain of dead-letter queues.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -124,6 +125,15 @@ struct Client<'a> {
     /// On RabbitMQ 3 this is a second channel. mqctl's plans warn that a stream loses messages
     /// there if its publisher uses the same channel for other queues.
     stream_channel: &'a Channel,
+    /// Whether a confirm is overdue. lapin attaches a returned message to whichever confirm it
+    /// processes next, so from then on an unroutable message can look as if it had been accepted.
+    is_behind: Cell<bool>,
+}
+
+impl<'a> Client<'a> {
+    fn new(channel: &'a Channel, stream_channel: &'a Channel) -> Self {
+        Self { channel, stream_channel, is_behind: Cell::new(false) }
+    }
 }
 
 /// Publishes in the background until it is dropped.
@@ -233,7 +243,7 @@ impl Ledger {
         let has_confirmed = || {
             let round = broker.try_channels(1, async |channels| {
                 channels[0].confirm_select(ConfirmSelectOptions::default()).await?;
-                let client = Client { channel: &channels[0], stream_channel: &channels[0] };
+                let client = Client::new(&channels[0], &channels[0]);
                 other.publish_round(&client, HASTE).await
             });
             round.is_ok_and(|confirmed| confirmed.contains_key(QUORUM))
@@ -436,9 +446,15 @@ impl Ledger {
             let confirm =
                 channel.basic_publish(EXCHANGE.into(), key, options, &body, properties).await?;
 
-            if let Ok(answer) = timeout(limit, confirm).await
-                && matches!(answer?, Confirmation::Ack(None))
-            {
+            let Ok(answer) = timeout(limit, confirm).await else {
+                client.is_behind.set(true);
+                continue;
+            };
+
+            // Only a classic queue is unroutable while its broker is down.
+            let is_classic = self.pods.iter().any(|pod| queue == classic_queue(pod));
+            let may_be_returned = is_classic && client.is_behind.get();
+            if matches!(answer?, Confirmation::Ack(None)) && !may_be_returned {
                 self.book().confirm(&queue, number);
                 confirmed.insert(queue, number);
             }
@@ -462,7 +478,7 @@ impl Ledger {
             for channel in channels {
                 channel.confirm_select(ConfirmSelectOptions::default()).await?;
             }
-            work(&Client { channel: &channels[0], stream_channel: &channels[count - 1] }).await
+            work(&Client::new(&channels[0], &channels[count - 1])).await
         })
     }
 
