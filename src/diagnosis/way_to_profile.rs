@@ -3,7 +3,7 @@
 
 use crate::chart::{EmbeddedChart, split_title};
 use crate::diagnosis::finding::Fix;
-use crate::kube::gitops::{SyncObject, SyncState};
+use crate::live::gitops::{SyncObject, SyncState};
 use crate::live::state::chart_source::ChartSource;
 use crate::live::state::{ClusterState, Existence};
 use crate::profile::discovered::Discovered;

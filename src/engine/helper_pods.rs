@@ -9,11 +9,12 @@ use serde_json::{Value, json};
 use super::execution::Execution;
 use super::{Plan, Task};
 use crate::chart::ResourceNames;
+use crate::engine::helper_pod;
+use crate::kube::kubectl;
 use crate::kube::objects::{self, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::kube::{helper_pod, kubectl};
 use crate::live::preview::admission::{self, Answer};
 use crate::system::parallel;
 use crate::system::process::StdinPart;
@@ -31,7 +32,7 @@ pub(crate) fn adapt_all(run: &Execution<'_>, set: &Value, pods: &[Value]) -> Vec
 
 fn adapt_with(tools: &Tools, plan: &Plan, set: &Value, mut pod: Value) -> Value {
     let target = &plan.target;
-    let is_denied = |pod: &Value| matches!(admission::ask(tools, target, pod), Answer::Denied(_));
+    let is_denied = |pod: &Value| matches!(admission::ask(tools, target, pod), Answer::Denied(..));
 
     let selecting =
         tools.read(&kubectl::list_all(target, "services,poddisruptionbudgets,statefulsets"));

@@ -344,19 +344,13 @@ impl<'a> Writer<'a> {
             bail!("refusing to write a journal that {problem}");
         }
 
-        let call = match version {
-            Some(_) => kubectl::replace(self.target, &manifest),
-            None => kubectl::create_record(self.target, &manifest),
-        };
+        let api = self.context.tools.api(self.target);
+        let written =
+            if version.is_some() { api.replace(&manifest) } else { api.create(&manifest) };
+        let written = written.map_err(|error| error.failure("write the journal"))?;
 
-        let reply = self.context.tools.run(&call)?;
-        if reply.success()
-            && let Some(written) = kubectl::items(&reply).pop()
-        {
-            self.stored = StoredJournal::read(&written).with_content(journal);
-            return Ok(());
-        }
-        Err(kubectl::from_output("write the journal", &reply).into())
+        self.stored = StoredJournal::read(&written).with_content(journal);
+        Ok(())
     }
 
     fn fetch(&mut self) -> Result<()> {

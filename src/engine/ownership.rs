@@ -9,7 +9,9 @@ use crate::context::operation::OperationKind;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
-use crate::kube::owner::{Affected, MANAGED_BY, Owners};
+use crate::kube::op::Affected;
+use crate::kube::owner::Owners;
+use crate::kube::target::MANAGED_BY;
 use crate::text::printable::one_line;
 
 /// Drops any deletions of other people's objects from the plan. Refusing them instead would make

@@ -12,8 +12,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
+use super::kubectl::{command, stderr};
+use super::objects;
 use super::target::Target;
-use super::{errors, kubectl, objects};
 use crate::error::{ErrorKind, Failure};
 use crate::system::digest;
 use crate::system::input_file::{self, Kind};
@@ -95,7 +96,7 @@ impl Kubeconfig {
     }
 
     fn view(runner: &CommandRunner, target: &Target, flags: &[&str]) -> Result<Self, Failure> {
-        let call = kubectl::view_config(target, flags);
+        let call = command::view_config(target, flags);
         let reply = runner.off_the_record().run(&call).map_err(Failure::from_error)?;
         if !reply.success() {
             runner.stop_if_interrupted().map_err(Failure::from_error)?;
@@ -337,7 +338,7 @@ fn rejection(reply: &CommandOutput) -> Failure {
     });
 
     let Some(complaint) = FILE.captures(&reply.stderr) else {
-        return errors::from_output("kubectl config view", reply);
+        return stderr::from_output("kubectl config view", reply);
     };
 
     let mut message = format!("kubectl cannot read the kubeconfig `{}`", &complaint[1]);

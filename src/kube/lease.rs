@@ -2,25 +2,20 @@
 //! expected state.
 
 use std::fmt;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use anyhow::Result;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use super::kubectl::{self, call, create_any};
-use super::objects::{self, Metadata};
-use super::read::Read;
+use super::api::ApiError;
+use super::kubectl::create_any;
+use super::objects::{Kind, Metadata, Resource};
 use super::target::Target;
 use super::tools::Tools;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::system::http::Request;
 use crate::system::machine::{self, ProcessIdentity};
-use crate::system::parallel::lock;
-use crate::system::process::{CommandSpec, Retry, StdinPart};
+use crate::system::process::{CommandSpec, StdinPart};
 use crate::text::mqctl;
 
 /// A holder that doesn't renew the Lease within this time is considered dead.
@@ -32,10 +27,6 @@ const MAX_DURATION: Duration = Duration::from_secs(120);
 
 /// The holder may be waiting out an outage, and only then renew its Lease.
 const OUTAGE_TOLERANCE: Duration = Duration::from_secs(75);
-
-/// The timeout for each command. None of them has anything to wait for, and a hung command must not
-/// outlast the Lease.
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 // The annotations that identify the holder's process.
 const MACHINE: &str = "mqctl/machine";
@@ -58,6 +49,10 @@ pub struct Lease {
     pub resource_version: String,
     /// Whether the holder died or failed to renew the Lease in time.
     pub is_expired: bool,
+}
+
+impl Resource for Lease {
+    const KIND: Kind = Kind::Lease;
 }
 
 #[derive(Default, Deserialize)]
@@ -191,10 +186,6 @@ pub fn create_with(
     lease: Option<Value>,
     secret: &[StdinPart],
 ) -> CommandSpec {
-    if let (None, Some(lease), []) = (&namespace, &lease, secret) {
-        return kubectl::create_record(target, lease);
-    }
-
     let objects: Vec<String> =
         [namespace, lease].into_iter().flatten().map(|object| object.to_string()).collect();
     let comma = if objects.is_empty() || secret.is_empty() { "" } else { "," };
@@ -208,175 +199,36 @@ pub fn create_with(
     create_any(target, list)
 }
 
-/// Replaces another process's Lease. Fails if it has changed since mqctl read it.
-pub fn replace(target: &Target, lease: &Value) -> CommandSpec {
-    kubectl::replace(target, lease).with_timeout(TIMEOUT)
-}
-
 /// Renews the Lease. Fails if another process has acquired it.
-fn renew(target: &Target, name: &str, held: &Lease, now: &str) -> CommandSpec {
+pub(super) fn renew(
+    tools: &Tools,
+    target: &Target,
+    name: &str,
+    held: &Lease,
+) -> Result<Value, ApiError> {
     let patch = json!([
         {"op": "test", "path": "/spec/holderIdentity", "value": held.holder},
         {"op": "test", "path": "/spec/acquireTime", "value": held.acquired},
-        {"op": "replace", "path": "/spec/renewTime", "value": now},
-    ])
-    .to_string();
-
-    call(target, &["patch", "lease", name, "--type", "json", "--patch", &patch, "--output", "json"])
-        .with_timeout(TIMEOUT)
-        .with_retry(Retry::Freely)
+        {"op": "replace", "path": "/spec/renewTime", "value": timestamp(tools)},
+    ]);
+    tools.api(target).patch_if(&Kind::Lease.named(name), &patch)
 }
 
 pub(crate) fn fetch(tools: &Tools, target: &Target, name: &str) -> Result<Option<Lease>, Failure> {
-    Ok(tools.read(&kubectl::get(target, &[format!("lease/{name}")])).parse()?.pop())
+    tools.api(target).get(name).require()
 }
 
 /// Deletes the Lease unless it has changed since mqctl read it, and returns whether it's gone.
-///
-/// This goes through the proxy. `kubectl delete lease` has no preconditions, and `--raw` ignores
-/// the path in the server's URL.
 pub(crate) fn remove(tools: &Tools, target: &Target, name: &str, seen: &Lease) -> bool {
-    let path =
-        format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases/{name}", target.namespace);
-    let options = json!({
-        "apiVersion": "v1",
-        "kind": "DeleteOptions",
-        "preconditions": {"uid": seen.uid, "resourceVersion": seen.resource_version},
-    });
-
-    let request = Request::with_json("DELETE", &path, &options);
-    let command = call(target, &["delete", "lease", name]);
-    !matches!(tools.send::<IgnoredAny>(target, &[request], &command)[..], [Read::Unknown(_)])
+    let Lease { uid, resource_version, .. } = seen.clone();
+    let seen = Metadata { uid, resource_version, ..Metadata::default() };
+    tools.api(target).delete_if(&Kind::Lease.named(name), &seen).is_ok()
 }
 
 /// The current time in the API server's format, so that Lease timestamps can be compared as
 /// strings.
 pub(crate) fn timestamp(tools: &Tools) -> String {
     tools.now().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string()
-}
-
-/// A Lease that this process has acquired. Until it's given up, [`Tools`] makes no change without
-/// it.
-pub(crate) struct HeldLease {
-    target: Target,
-    name: String,
-    /// The profile name, for hints.
-    profile: String,
-    /// `None` once the Lease is lost.
-    state: Mutex<Option<Confirmation>>,
-    /// Makes renewals take turns, so that `state` always has the latest resource version.
-    renewing: Mutex<()>,
-}
-
-/// The last proof that this process holds the Lease.
-#[derive(Clone)]
-struct Confirmation {
-    lease: Lease,
-    /// How many outages the connection had seen before it.
-    outages: u64,
-}
-
-impl HeldLease {
-    pub(crate) fn new(
-        tools: &Tools,
-        target: &Target,
-        name: &str,
-        profile: &str,
-        lease: Lease,
-    ) -> Result<Arc<Self>> {
-        let outages = tools.connection(target.context.as_deref())?.outages();
-        let held = Arc::new(Self {
-            target: target.clone(),
-            name: name.to_owned(),
-            profile: profile.to_owned(),
-            state: Mutex::new(Some(Confirmation { lease, outages })),
-            renewing: Mutex::default(),
-        });
-        lock(&tools.leases).push(Arc::clone(&held));
-        Ok(held)
-    }
-
-    /// Checks that this process still holds the Lease. It only has to ask the API server after an
-    /// outage, or if the Lease is close to expiring.
-    ///
-    /// # Errors
-    /// Same as [`Self::renew`].
-    pub(super) fn require(&self, tools: &Tools) -> Result<()> {
-        let Confirmation { lease, outages } = self.confirmation()?;
-
-        // This is wall-clock time, because the monotonic clock stops while the machine sleeps.
-        let is_recent = lease.renewed.parse().is_ok_and(|renewed: jiff::Timestamp| {
-            tools.now().duration_since(renewed).unsigned_abs() < LEASE_DURATION * 2 / 3
-        });
-        if is_recent && outages == tools.connection(self.target.context.as_deref())?.outages() {
-            return Ok(());
-        }
-        self.renew(tools)
-    }
-
-    /// # Errors
-    /// The Lease was removed by `mqctl abandon` or taken over (exit 75), or the API server doesn't
-    /// respond (exit 69).
-    pub(crate) fn renew(&self, tools: &Tools) -> Result<()> {
-        let _turn = lock(&self.renewing);
-        let held = self.confirmation()?.lease;
-        let outages = tools.connection(self.target.context.as_deref())?.outages();
-
-        let reply = tools.run(&renew(&self.target, &self.name, &held, &timestamp(tools)))?;
-        if reply.success()
-            && let Some(lease) = objects::read_all(&kubectl::items(&reply))?.pop()
-        {
-            *lock(&self.state) = Some(Confirmation { lease, outages });
-            return Ok(());
-        }
-
-        if fetch(tools, &self.target, &self.name)?.is_some_and(|now| now.has_same_holder(&held)) {
-            return Err(kubectl::from_output("renew the lock", &reply).into());
-        }
-        *lock(&self.state) = None;
-        Err(self.lost_error().into())
-    }
-
-    pub(crate) fn is_lost(&self) -> bool {
-        self.confirmation().is_err()
-    }
-
-    /// Stops requiring the Lease, and leaves it in the cluster.
-    pub(crate) fn forget(self: &Arc<Self>, tools: &Tools) {
-        lock(&tools.leases).retain(|other| !Arc::ptr_eq(self, other));
-    }
-
-    /// Deletes the Lease if this process still holds it. Returns false if it may have been left
-    /// behind.
-    pub(crate) fn release(&self, tools: &Tools) -> bool {
-        let Self { target, name, .. } = self;
-        let Ok(Confirmation { lease, .. }) = self.confirmation() else { return true };
-        if remove(tools, target, name, &lease) {
-            return true;
-        }
-
-        // Either another process has taken over, or the reply to the last renewal was lost.
-        match fetch(tools, target, name) {
-            Ok(Some(now)) if now.has_same_holder(&lease) => remove(tools, target, name, &now),
-            other => other.is_ok(),
-        }
-    }
-
-    fn confirmation(&self) -> Result<Confirmation, Failure> {
-        lock(&self.state).clone().ok_or_else(|| self.lost_error())
-    }
-
-    fn lost_error(&self) -> Failure {
-        let text = format!(
-            "lost the lock on `{}`: another process removed or acquired it; remaining steps were \
-             skipped",
-            self.target.release
-        );
-        Failure::new(ErrorKind::TimedOut, text)
-            .hint(mqctl!["status", self.profile])
-            .hint("run the same command again to continue")
-            .code(ErrorCode::Locked)
-    }
 }
 
 #[cfg(test)]

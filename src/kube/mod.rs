@@ -1,10 +1,10 @@
-//! Kubernetes: its objects, and the kubectl commands that read and change them.
+//! The boundary to Kubernetes. Questions and bookkeeping are requests, in `api`. What a plan shows is
+//! a process, built in `kubectl`. Both report an `ApiError`, so nothing above reads the wording of one.
 
 pub mod annotations;
+pub mod api;
+mod cause;
 pub(crate) mod connection;
-mod errors;
-pub mod gitops;
-pub mod helper_pod;
 pub(crate) mod kubeconfig;
 pub mod kubectl;
 pub mod lease;
@@ -14,7 +14,6 @@ pub mod operator;
 pub mod owner;
 pub mod permissions;
 pub mod read;
-pub mod recovery;
 pub mod secret_mounts;
 pub mod target;
 pub(crate) mod tools;

@@ -3,9 +3,7 @@
 
 use std::time::Duration;
 
-use super::objects::{Kind, ObjectName};
-use super::owner::Affected;
-use super::permissions::Permission;
+use super::objects::{Kind, ObjectName, Permission};
 use super::target::Target;
 use crate::system::process::{CommandSpec, Program, Remote, Retry};
 
@@ -18,6 +16,15 @@ pub struct Op {
     effect: Effect,
     stopped: StoppedPods,
     affected: Vec<Affected>,
+}
+
+/// An object that an operation overwrites, patches or deletes if it exists.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Affected {
+    pub(crate) target: Target,
+    pub(crate) object: ObjectName,
+    /// Whether it's also acceptable for the release's chart, rather than mqctl, to own the object.
+    pub(crate) may_be_of_chart: bool,
 }
 
 /// The pods whose brokers an operation stops, either permanently or for a restart.

@@ -1,10 +1,11 @@
 //! The kubectl commands for the RabbitMQ Cluster Operator and a release's RabbitmqCluster.
 
+use super::api::ApiError;
 use super::kubectl::{call, patch_claims, patching};
 use super::objects::Kind;
 use super::objects::rabbitmq_cluster::PAUSE_LABEL;
 use super::op::Op;
-use super::read::{Objects, Reason};
+use super::read::Objects;
 use super::target::Target;
 
 /// The resource name to pass to kubectl.
@@ -30,8 +31,8 @@ pub fn object(target: &Target) -> String {
 
 /// Returns whether a read of [`object`] shows that the operator's CRD isn't installed.
 pub fn is_missing(objects: &Objects) -> bool {
-    objects.unknown().any(|(subject, reason)| {
-        subject.starts_with(RESOURCE) && matches!(reason, Reason::NoSuchKind(_))
+    objects.unknown().any(|(subject, error)| {
+        subject.starts_with(RESOURCE) && matches!(error, ApiError::NoSuchKind(_))
     })
 }
 

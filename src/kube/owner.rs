@@ -10,11 +10,10 @@ use serde_json::Value;
 
 use super::annotations::BINDING_OF;
 use super::kubectl::VOLUME_READER_LABEL;
-use super::objects::{self, ObjectName, rabbitmq_cluster};
+use super::objects::{self, rabbitmq_cluster};
+use super::op::Affected;
 use super::read::{Objects, Read};
-use super::target::{INSTANCE, RELEASE, Target};
-
-pub(crate) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+use super::target::{INSTANCE, MANAGED_BY, RELEASE, Target};
 
 /// Who created an object, according to its metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,15 +60,6 @@ impl Owner {
 
 fn has_mqctl_key(map: &Value) -> bool {
     map.as_object().is_some_and(|map| map.keys().any(|key| key.starts_with("mqctl/")))
-}
-
-/// An object that an operation overwrites, patches or deletes if it exists.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Affected {
-    pub(crate) target: Target,
-    pub(crate) object: ObjectName,
-    /// Whether it's also acceptable for the release's chart, rather than mqctl, to own the object.
-    pub(crate) may_be_of_chart: bool,
 }
 
 /// The owners of the objects that mqctl looked up, keyed by namespace and a name such as

@@ -5,13 +5,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::kubectl::call;
+use super::objects::Permission;
 use super::read::Read;
 use super::target::Target;
 use super::tools::Tools;
 use crate::system::http::Request;
-
-/// A permission: verb, API group, resource.
-pub type Permission = (&'static str, &'static str, &'static str);
 
 /// What the API server says about a set of permissions.
 #[derive(Default)]
@@ -39,7 +37,7 @@ pub(crate) fn review(tools: &Tools, target: &Target, permissions: &[Permission])
             Read::Found(AccessReview { status }) if status.allowed => {}
             Read::Found(_) => review.denied.push(describe(permission)),
             Read::Absent => review.problem = Some("the API server doesn't offer it".to_owned()),
-            Read::Unknown(reason) => review.problem = Some(reason.message()),
+            Read::Unknown(error) => review.problem = Some(error.message().to_owned()),
         }
     }
     review

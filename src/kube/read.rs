@@ -4,51 +4,50 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::api::error::ApiError;
+use super::kubectl::command::call;
+use super::objects;
 use super::target::Target;
-use super::{kubectl, objects};
 use crate::error::Failure;
 use crate::system::process::{CommandOutput, CommandSpec};
+
+/// The label for a read in an error message.
+const GET: &str = "kubectl get";
 
 #[derive(Clone, Debug)]
 pub enum Read<T> {
     Found(T),
     /// The API server said that it doesn't exist.
     Absent,
-    Unknown(Reason),
+    Unknown(ApiError),
 }
 
-/// Why a read has no result.
-#[derive(Clone, Debug)]
-pub enum Reason {
-    /// Holds the API server's message.
-    Forbidden(String),
-    /// The cluster doesn't serve this kind, usually because a CRD isn't installed.
-    NoSuchKind(String),
-    Failed(Failure),
-}
-
-impl Reason {
-    /// `command` is a label such as `kubectl get`.
-    pub(crate) fn failure(&self, command: &str) -> Failure {
+impl<T> Read<T> {
+    /// # Errors
+    /// It's unknown whether the object exists.
+    pub(crate) fn require(self) -> Result<Option<T>, Failure> {
         match self {
-            Self::Forbidden(message) => kubectl::forbidden(command, message),
-            Self::NoSuchKind(_) => kubectl::from_error_line(command, &self.message()),
-            Self::Failed(failure) => {
-                Failure { message: format!("`{command}`: {}", failure.message), ..failure.clone() }
-            }
+            Self::Found(object) => Ok(Some(object)),
+            Self::Absent => Ok(None),
+            Self::Unknown(error) => Err(error.failure(GET)),
         }
     }
 
-    pub(crate) fn message(&self) -> String {
+    /// Like [`Self::require`], but accepts that the user isn't allowed to read it.
+    pub(crate) fn permitted(self) -> Result<Option<T>, Failure> {
         match self {
-            Self::Forbidden(message) => message.clone(),
-            Self::NoSuchKind(kind) => format!("the server doesn't have a resource type {kind:?}"),
-            Self::Failed(failure) => failure.message.clone(),
+            Self::Unknown(error) if error.is_out_of_reach() => Ok(None),
+            read => read.require(),
         }
+    }
+
+    /// `None` proves nothing.
+    pub(crate) fn visible(self) -> Option<T> {
+        self.require().ok().flatten()
     }
 }
 
-/// The equivalent of a `kubectl get`. The functions in [`kubectl`] build these.
+/// The equivalent of a `kubectl get`. The functions in `kubectl` build these.
 #[derive(Clone, Debug, PartialEq)]
 #[must_use]
 pub struct Query {
@@ -103,42 +102,37 @@ impl Query {
         args.extend(self.fields.iter().flat_map(|fields| ["--field-selector", fields]));
         args.extend(self.spans_namespaces.then_some("--all-namespaces"));
         args.extend(["--output", "json"]);
-        kubectl::call(&self.target, &args)
+        call(&self.target, &args)
     }
 }
 
 /// The result for each subject of a [`Query`], in order. A list is never absent, but may be empty.
 /// It doesn't implement `Debug`, because it may contain Secrets.
 #[derive(Clone)]
-pub struct Objects(pub Vec<(String, Read<Vec<Value>>)>);
+pub struct Objects<T = Value>(pub Vec<(String, Read<Vec<T>>)>);
 
-impl Objects {
+impl<T> Objects<T> {
     /// Returns all objects that exist.
     ///
     /// # Errors
     /// Any of the subjects is unknown.
-    pub(crate) fn require(self) -> Result<Vec<Value>, Failure> {
+    pub(crate) fn require(self) -> Result<Vec<T>, Failure> {
         self.require_readable_except(|_| false)?;
         Ok(self.visible())
     }
 
-    /// Like [`Self::require`], and parses each object.
-    pub(crate) fn parse<T: DeserializeOwned>(self) -> Result<Vec<T>, Failure> {
-        objects::read_all(&self.require()?)
-    }
-
     /// Like [`Self::require`], but skips whatever the user isn't allowed to read, and kinds that
     /// the cluster doesn't have.
-    pub(crate) fn permitted(self) -> Result<Vec<Value>, Failure> {
-        let failed = self.unknown().find(|(_, reason)| matches!(reason, Reason::Failed(_)));
-        if let Some((_, reason)) = failed {
-            return Err(reason.failure("kubectl get"));
+    pub(crate) fn permitted(self) -> Result<Vec<T>, Failure> {
+        let failed = self.unknown().find(|(_, error)| !error.is_out_of_reach());
+        if let Some((_, error)) = failed {
+            return Err(error.failure(GET));
         }
         Ok(self.visible())
     }
 
     /// Returns whatever was found. An object's absence from the result proves nothing.
-    pub(crate) fn visible(self) -> Vec<Value> {
+    pub(crate) fn visible(self) -> Vec<T> {
         let lists = self.0.into_iter().filter_map(|(_, read)| match read {
             Read::Found(objects) => Some(objects),
             Read::Absent | Read::Unknown(_) => None,
@@ -152,18 +146,18 @@ impl Objects {
         &self,
         is_optional: impl Fn(&str) -> bool,
     ) -> Result<(), Failure> {
-        for (subject, reason) in self.unknown() {
+        for (subject, error) in self.unknown() {
             let kind = subject.split_once('/').map_or(subject, |(kind, _)| kind);
-            if !(matches!(reason, Reason::Forbidden(_)) && is_optional(kind)) {
-                return Err(reason.failure("kubectl get"));
+            if !(matches!(error, ApiError::Forbidden(_)) && is_optional(kind)) {
+                return Err(error.failure(GET));
             }
         }
         Ok(())
     }
 
-    pub(crate) fn unknown(&self) -> impl Iterator<Item = (&str, &Reason)> {
+    pub(crate) fn unknown(&self) -> impl Iterator<Item = (&str, &ApiError)> {
         self.0.iter().filter_map(|(subject, read)| match read {
-            Read::Unknown(reason) => Some((subject.as_str(), reason)),
+            Read::Unknown(error) => Some((subject.as_str(), error)),
             Read::Found(_) | Read::Absent => None,
         })
     }
@@ -174,12 +168,32 @@ impl Objects {
 
     pub(crate) fn is_forbidden(&self, subject: &str) -> bool {
         self.unknown()
-            .any(|(name, reason)| name == subject && matches!(reason, Reason::Forbidden(_)))
+            .any(|(name, error)| name == subject && matches!(error, ApiError::Forbidden(_)))
+    }
+}
+
+impl Objects {
+    /// Parses each object. One with a field of the wrong type makes its subject unknown.
+    pub(crate) fn typed<T: DeserializeOwned>(self) -> Objects<T> {
+        let typed = |read: Read<Vec<Value>>| match read {
+            Read::Found(found) => match objects::read_all(&found) {
+                Ok(found) => Read::Found(found),
+                Err(failure) => Read::Unknown(ApiError::Local(failure)),
+            },
+            Read::Absent => Read::Absent,
+            Read::Unknown(error) => Read::Unknown(error),
+        };
+        Objects(self.0.into_iter().map(|(subject, read)| (subject, typed(read))).collect())
+    }
+
+    /// Like [`Self::require`], and parses each object.
+    pub(crate) fn parse<T: DeserializeOwned>(self) -> Result<Vec<T>, Failure> {
+        self.typed().require()
     }
 
     /// What [`Query::command`] would print, for bundles.
     pub(crate) fn output(&self) -> CommandOutput {
-        let errors: Vec<String> = self.unknown().map(|(_, reason)| reason.message()).collect();
+        let errors: Vec<&str> = self.unknown().map(|(_, error)| error.message()).collect();
         let list = json!({"apiVersion": "v1", "kind": "List", "items": self.clone().visible()});
         CommandOutput {
             code: Some(i32::from(!errors.is_empty())),

@@ -6,12 +6,13 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::owner::MANAGED_BY;
 use crate::system::process::{Remote, Retry};
 use crate::text::Command;
 
 /// The label that most charts put on their objects. Its value is the release name.
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
+
+pub(crate) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// The label with the release name on objects that mqctl creates itself. Earlier versions used
 /// [`INSTANCE`] and the chart's release label instead.
@@ -66,12 +67,7 @@ impl Target {
     }
 
     pub(crate) fn remote(&self, retry: Retry) -> Remote {
-        Remote {
-            context: self.context.clone(),
-            namespace: self.namespace.clone(),
-            retry,
-            submission: None,
-        }
+        Remote { context: self.context.clone(), namespace: self.namespace.clone(), retry }
     }
 
     /// A kubectl command for the user to paste. It specifies this run's cluster and namespace, so

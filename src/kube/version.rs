@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::kubectl::call;
+use super::kubectl::command::call;
 use super::target::Target;
 use crate::system::process::{CommandSpec, Program};
 

@@ -7,8 +7,9 @@ use serde::{Serialize, Serializer};
 use strum::Display;
 
 use crate::error::Failure;
+use crate::kube::api::ApiError;
 use crate::kube::kubectl;
-use crate::kube::read::{Objects, Reason};
+use crate::kube::read::Objects;
 use crate::rabbitmq::unavailable::{self, Unavailable};
 use crate::system::process::CommandOutput;
 use crate::text::{Style, Text, text};
@@ -105,19 +106,19 @@ impl FailedRead {
         kubectl::missing_permission(&self.reason)
     }
 
-    pub(crate) fn from_reason(read: Read, reason: &Reason) -> Self {
+    pub(crate) fn from_reason(read: Read, reason: &ApiError) -> Self {
         let failure = reason.failure(&read.to_string());
         Self::from_failure(read, failure)
     }
 
-    pub(crate) fn of_list(kind: &str, reason: &Reason) -> Self {
+    pub(crate) fn of_list(kind: &str, reason: &ApiError) -> Self {
         Self::from_reason(Read::Other(format!("kubectl get {kind}")), reason)
     }
 
     /// For objects that many users aren't allowed to read. Neither a denial nor a kind that the
     /// cluster lacks counts as a failure.
-    pub(crate) fn of_optional(subject: &str, reason: &Reason) -> Option<Self> {
-        matches!(reason, Reason::Failed(_)).then(|| Self::of_list(subject, reason))
+    pub(crate) fn of_optional(subject: &str, reason: &ApiError) -> Option<Self> {
+        (!reason.is_out_of_reach()).then(|| Self::of_list(subject, reason))
     }
 
     /// Applies [`Self::of_optional`] to each subject of a query.

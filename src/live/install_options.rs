@@ -194,8 +194,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::kube::api::ApiError;
     use crate::kube::kubectl::tests::reply;
-    use crate::kube::read::{Read, Reason};
+    use crate::kube::read::Read;
 
     fn problems(kubernetes: &str, helm: &str) -> Vec<String> {
         let versions = json!({"serverVersion": {"gitVersion": kubernetes}}).to_string();
@@ -226,7 +227,7 @@ mod tests {
         let namespace = json!({"kind": "Namespace", "metadata": {"name": "mq"}});
         let objects = Objects(vec![
             ("namespaces".to_owned(), Read::Found(vec![namespace])),
-            ("storageclasses".to_owned(), Read::Unknown(Reason::Forbidden(String::new()))),
+            ("storageclasses".to_owned(), Read::Unknown(ApiError::Forbidden(String::new()))),
         ]);
 
         let options =

@@ -6,16 +6,15 @@
 use anyhow::Result;
 use serde_json::{Map, Value, json};
 
-use super::preview::{refused, with_helm_metadata};
+use super::preview::validation::{Setting, Validation, Validator};
 use crate::helm::manifest_diff::{item_name, object_name};
 use crate::helm::{self, hooks};
-use crate::kube::connection::subject_of;
+use crate::kube::api::{Checked, DryRun};
 use crate::kube::kubectl;
-use crate::kube::objects::{self, annotation};
-use crate::kube::owner::MANAGED_BY;
+use crate::kube::objects::{self, annotation, subject_of};
+use crate::kube::target::MANAGED_BY;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::system::process::StdinPart;
 
 /// The annotations that Helm uses to track ownership.
 pub(crate) const RELEASE: &str = "meta.helm.sh/release-name";
@@ -52,6 +51,8 @@ pub(crate) struct Conflicts {
     pub(crate) current: Vec<Value>,
     /// Why the API server won't replace the existing objects with the chart's.
     pub(crate) rejection: Option<String>,
+    /// What else it says about them.
+    pub(crate) validation: Validation,
 }
 
 /// Whether Helm considers this object part of the release.
@@ -71,6 +72,19 @@ pub(crate) fn add_helm_metadata(object: &mut Value, target: &Target) {
     object["metadata"]["labels"][MANAGED_BY] = json!("Helm");
     object["metadata"]["annotations"][RELEASE] = json!(target.release);
     object["metadata"]["annotations"][NAMESPACE] = json!(target.namespace);
+}
+
+/// Applying the objects without this metadata would strip it from the live ones.
+pub(crate) fn with_helm_metadata(target: &Target, mut objects: Vec<Value>) -> Vec<Value> {
+    for object in &mut objects {
+        add_helm_metadata(object, target);
+    }
+    objects
+}
+
+/// The objects as a JSON List, for kubectl.
+pub(crate) fn as_list(objects: &[Value]) -> String {
+    json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string()
 }
 
 /// Finds existing objects that would conflict with the chart's. `has_brokers` says that brokers exist
@@ -112,27 +126,51 @@ pub(crate) fn fetch_conflicts(
     let exists =
         |object: &&Value| all.iter().any(|conflict| conflict.object == object_name(object));
     let rendered: Vec<Value> = desired.iter().filter(exists).cloned().collect();
-    let desired = with_helm_metadata(target, rendered.clone());
+    let mut marked = with_helm_metadata(target, rendered.clone());
     if !has_brokers {
-        let dry_run = kubectl::dry_run_apply(target, vec![StdinPart::Text(desired.clone())], true);
-        let rejection = refused(&tools.run(&dry_run)?);
-        return Ok(Conflicts { all, desired, rejection, current: Vec::new() });
+        let validator = Validator {
+            tools,
+            target,
+            setting: Setting::InPlace,
+            deployed: &[],
+            is_upgrade: false,
+        };
+        let validation = validator.validate(&mut marked, |_| false)?;
+        let rejection = validation.rejection.as_ref().map(|it| it.reason.clone());
+        let desired = as_list(&marked);
+        return Ok(Conflicts { all, desired, rejection, validation, current: Vec::new() });
     }
 
-    let reply = tools.run(&kubectl::dry_run_replace(target, &desired, "json"))?;
-    let rejection = refused(&reply);
-    if rejection.is_none() && !reply.success() {
-        return Err(kubectl::from_output("kubectl replace --dry-run", &reply).into());
+    // Only the API server's version of each object shows which of the live values are defaults.
+    let (mut replaced, mut rejection) = (Vec::new(), None);
+    for tried in tools.api(target).dry_run(DryRun::Replace, &with_versions(marked.clone(), &live)) {
+        match tried.checked {
+            Checked::Accepted(object) => replaced.push(object),
+            Checked::Rejected(error) => rejection = rejection.or(Some(error.message().to_owned())),
+            Checked::Unchecked(error) => {
+                return Err(error.failure("kubectl replace --dry-run").into());
+            }
+        }
     }
 
-    let printed = serde_json::Deserializer::from_str(&reply.stdout).into_iter().flatten();
-    let replaced: Vec<Value> = printed.flat_map(kubectl::objects_in).collect();
     let current = rendered.into_iter().map(|object| {
         let is_same = |other: &&Value| object_name(other) == object_name(&object);
         let [live, replaced] = [&live, &replaced].map(|all| all.iter().find(is_same));
         as_manifest(live, object, replaced)
     });
-    Ok(Conflicts { all, desired, rejection, current: current.collect() })
+    let (desired, current) = (as_list(&marked), current.collect());
+    Ok(Conflicts { all, desired, rejection, current, validation: Validation::default() })
+}
+
+/// Some kinds can only be replaced by an object that says which version it replaces.
+fn with_versions(mut objects: Vec<Value>, live: &[Value]) -> Vec<Value> {
+    for object in &mut objects {
+        let current = live.iter().find(|it| object_name(it) == object_name(object));
+        if let Some(version) = current.and_then(|it| it.pointer("/metadata/resourceVersion")) {
+            object["metadata"]["resourceVersion"] = version.clone();
+        }
+    }
+    objects
 }
 
 /// Describes a live object as a chart would, without the defaults that the API server fills in.

@@ -463,18 +463,10 @@ pub(crate) fn failure(operation: &str, reply: &CommandOutput) -> Failure {
 
 /// Whether a call failed because the broker is stopped, restarting or hung.
 pub(super) fn is_down(reply: &CommandOutput) -> bool {
-    /// How kubectl reports that a pod is starting or being replaced.
-    const RESTARTING: [&str; 4] = [
-        "container not found",
-        "Error from server (NotFound): pods",
-        "does not have a host assigned",
-        "(ServiceUnavailable)",
-    ];
-
     // When a container stops, its shell is killed by a signal.
     let was_cut_off = matches!(reply.code, Some(UNREACHABLE | TIMED_OUT | 137 | 143));
     let is_stopped = KnownFailure::of(&reply.stderr) == Some(KnownFailure::NotRunning);
-    was_cut_off || is_stopped || RESTARTING.iter().any(|text| reply.stderr.contains(text))
+    was_cut_off || is_stopped || kubectl::is_pod_restarting(reply)
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use super::clock::Stopwatch;
 const WAIT_SLICE: Duration = Duration::from_millis(120);
 
 pub(crate) const JSON: &str = "application/json";
+pub(crate) const MERGE_PATCH: &str = "application/merge-patch+json";
 
 #[derive(Clone)]
 pub(crate) struct Request {
@@ -41,6 +42,9 @@ impl Request {
 pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) date: Option<Timestamp>,
+    pub(crate) retry_after: Option<Duration>,
+    /// The texts of the `Warning` headers.
+    pub(crate) warnings: Vec<String>,
     /// Truncated if the connection was lost midway.
     pub(crate) body: Zeroizing<Vec<u8>>,
 }
@@ -68,7 +72,8 @@ pub(crate) fn send(
 
     let mut stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(WAIT_SLICE))?;
-    stream.write_all(message.as_bytes())?;
+    stream.set_write_timeout(Some(WAIT_SLICE))?;
+    write(&mut stream, message.as_bytes(), gives_up)?;
 
     let mut received = Zeroizing::new(Vec::new());
     let mut silence = Stopwatch::start();
@@ -89,6 +94,28 @@ pub(crate) fn send(
     }
 }
 
+/// A large request blocks until the server takes it.
+fn write(
+    stream: &mut UnixStream,
+    mut unsent: &[u8],
+    gives_up: &dyn Fn(Duration) -> bool,
+) -> io::Result<()> {
+    let mut silence = Stopwatch::start();
+    while !unsent.is_empty() {
+        match stream.write(unsent) {
+            Ok(length) => (unsent, silence) = (&unsent[length..], Stopwatch::start()),
+            Err(error)
+                if !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) =>
+            {
+                return Err(error);
+            }
+            Err(_) if gives_up(silence.elapsed()) => return Err(ErrorKind::TimedOut.into()),
+            Err(_) => {}
+        }
+    }
+    Ok(())
+}
+
 fn parse(mut bytes: Zeroizing<Vec<u8>>) -> io::Result<Response> {
     let mut headers = [httparse::EMPTY_HEADER; 256];
     let mut head = httparse::Response::new(&mut headers);
@@ -97,8 +124,19 @@ fn parse(mut bytes: Zeroizing<Vec<u8>>) -> io::Result<Response> {
         return Err(ErrorKind::UnexpectedEof.into());
     };
 
-    let date = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case("date"));
-    let date = date.and_then(|header| DateTimeParser::new().parse_timestamp(header.value).ok());
+    let values = |name: &'static str| {
+        let matching = head.headers.iter().filter(move |it| it.name.eq_ignore_ascii_case(name));
+        matching.map(|header| String::from_utf8_lossy(header.value))
+    };
+    let date = values("date").find_map(|it| DateTimeParser::new().parse_timestamp(&*it).ok());
+    let retry_after = values("retry-after").find_map(|it| it.parse().ok()).map(Duration::from_secs);
+    let warnings = values("warning").filter_map(|it| warning_text(&it)).collect();
+
     bytes.drain(..length);
-    Ok(Response { status, date, body: bytes })
+    Ok(Response { status, date, retry_after, warnings, body: bytes })
+}
+
+/// Reads `299 - "TEXT"`, whose escapes are the same as in JSON.
+fn warning_text(header: &str) -> Option<String> {
+    serde_json::from_str(&header[header.find('"')?..]).ok()
 }

@@ -107,17 +107,13 @@ pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
     Ok(if context.interrupted() { ExitCode::Interrupted } else { ExitCode::Success })
 }
 
-/// Explains kubectl's "pods not found" error when the release is stopped or not installed.
+/// Explains why the logs can't be read if the release is stopped or not installed.
 fn explain_missing_pods(
     context: &Context,
     release: &Release,
     error: anyhow::Error,
 ) -> anyhow::Error {
     let Release { profile, target, names } = release;
-    if !error.to_string().contains("not found") {
-        return error;
-    }
-
     let get = kubectl::get(target, &[format!("statefulset/{}", names.stateful_set)]);
     let Ok(stateful_sets) = context.tools.read(&get).require() else { return error };
 

@@ -7,7 +7,7 @@ use crate::chart::ChartRef;
 use crate::context::Context;
 use crate::definitions::{Definitions, DefinitionsDocument, ImportPurpose};
 use crate::engine::{AdditionalLease, LeaseRequest, lease};
-use crate::kube::kubectl::Permission;
+use crate::kube::objects::Permission;
 use crate::kube::objects::Service;
 use crate::live::Live;
 use crate::live::credentials::{self, ResolvedCredentials, broker_check};

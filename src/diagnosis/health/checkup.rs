@@ -160,7 +160,7 @@ pub(crate) fn answered<'a>(
 /// Why a broker didn't respond. A booting broker isn't expected to.
 fn silent_broker(pod: &BrokerPod, reply: &CommandOutput) -> Option<FailedRead> {
     let read = Read::Broker(pod.name.clone());
-    let is_explained = kubectl::kind_of(&reply.stderr) != ErrorKind::Failed || reply.timed_out;
+    let is_explained = kubectl::kind_of(reply) != ErrorKind::Failed || reply.timed_out;
 
     match broker::read_partial::<BrokerStatus>(reply) {
         Err(_) if pod.is_running() && (is_explained || reply.success()) => {

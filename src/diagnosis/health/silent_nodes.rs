@@ -39,7 +39,7 @@ pub(crate) fn find(
     let replies = tools.run_all(&calls);
     let is_lost = |(index, reply): &(usize, Result<CommandOutput>)| {
         reply.as_ref().is_ok_and(|reply| {
-            is_unreachable(reply)
+            kubectl::is_node_unreachable(reply)
                 || (reply.timed_out && is_node_down(tools, target, &pods[*index]) == Some(true))
         })
     };
@@ -88,9 +88,5 @@ pub(crate) fn mark(pods: &mut [BrokerPod], names: &[String], replies: &[CommandO
 
 /// A timeout alone proves nothing, because a broker can hang on a healthy node.
 pub(crate) fn is_silent(reply: &CommandOutput) -> bool {
-    reply.is_abandoned() || is_unreachable(reply)
-}
-
-fn is_unreachable(reply: &CommandOutput) -> bool {
-    reply.stderr.contains("error dialing backend")
+    reply.is_abandoned() || kubectl::is_node_unreachable(reply)
 }

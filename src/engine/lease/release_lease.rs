@@ -11,11 +11,14 @@ use crate::engine::execution::Execution;
 use crate::engine::{Plan, Task};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::lease::{self, HeldLease, Lease};
+use crate::kube::api::ApiError;
+use crate::kube::kubectl;
+use crate::kube::lease::{self, Lease};
+use crate::kube::objects::{self, Kind};
 use crate::kube::target::Target;
-use crate::kube::{kubectl, objects};
+use crate::kube::tools::HeldLease;
 use crate::system::clock::interruptible_sleep;
-use crate::system::process::{CommandOutput, StdinPart};
+use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
 use crate::system::{machine, parallel};
 use crate::text::{mqctl, text};
@@ -82,7 +85,16 @@ impl<'a> ReleaseLease<'a> {
         match &request.from {
             Some(lease) => self.take_over(lease),
             None if is_created_by_step => Ok(()),
-            None => self.create(false, &[], &SecretStore::default()).map(drop),
+            None => self.create_alone(),
+        }
+    }
+
+    fn create_alone(&self) -> Result<()> {
+        let own = self.new_lease();
+        match self.context.tools.api(self.target).create(&own.manifest(self.target, self.name)) {
+            Ok(created) => self.hold(objects::read(&created)?),
+            Err(ApiError::AlreadyExists(_)) => self.hold(self.require_won(&own)?),
+            Err(error) => Err(error.failure("kubectl create").into()),
         }
     }
 
@@ -104,17 +116,22 @@ impl<'a> ReleaseLease<'a> {
         let call = lease::create_with(self.target, namespace, manifest, secret);
         let reply = self.context.tools.run_with_secrets(&call, secrets)?;
 
+        // The first other error causes the rest: nothing can be created in a namespace that doesn't
+        // exist.
+        let errors = kubectl::errors(&reply);
+        let failed = errors.iter().find(|error| !matches!(error, ApiError::AlreadyExists(_)));
+
         let created = kubectl::items(&reply);
-        if let Some(lease) = created.iter().find(|object| objects::kind(object) == "Lease") {
+        if let Some(lease) = created.iter().find(|object| Kind::of(object) == Some(Kind::Lease)) {
             self.hold(objects::read(lease)?)?;
-        } else if let Some(own) = own
-            && already_exists(&reply, "leases")
-        {
+        } else if let (Some(own), None) = (own, failed) {
             self.hold(self.require_won(&own)?)?;
         }
 
-        require_created(&reply)?;
-        Ok(created.iter().any(|object| objects::kind(object) == "Secret"))
+        if let Some(error) = failed {
+            return Err(error.failure("kubectl create").into());
+        }
+        Ok(created.iter().any(|object| Kind::of(object) == Some(Kind::Secret)))
     }
 
     /// Returns the existing Lease if this process created it, in an attempt whose reply was lost.
@@ -150,19 +167,16 @@ impl<'a> ReleaseLease<'a> {
 
         let resource_version = self.version_of(previous)?;
         let own = Lease { resource_version, ..self.new_lease() };
-        let reply = self
-            .context
-            .tools
-            .run(&lease::replace(self.target, &own.manifest(self.target, self.name)))?;
-
-        if reply.success()
-            && let Some(replaced) = kubectl::items(&reply).first()
-        {
-            output::print_status(format!("Took over the lock held by {previous}"));
-            return self.hold(objects::read(replaced)?);
-        }
+        let manifest = own.manifest(self.target, self.name);
+        let error = match self.context.tools.api(self.target).replace(&manifest) {
+            Ok(replaced) => {
+                output::print_status(format!("Took over the lock held by {previous}"));
+                return self.hold(objects::read(&replaced)?);
+            }
+            Err(error) => error,
+        };
         if self.fetch()?.is_some_and(|now| now.resource_version == own.resource_version) {
-            return Err(kubectl::from_output("kubectl replace", &reply).into());
+            return Err(error.failure("kubectl replace").into());
         }
 
         let text = format!("another mqctl process just locked `{}`", self.target.release);
@@ -294,29 +308,4 @@ impl Task for WaitForHolderToStop {
     fn is_wait(&self) -> bool {
         true
     }
-}
-
-fn already_exists(reply: &CommandOutput, kind: &str) -> bool {
-    reply.stderr.lines().any(|line| line.contains("already exists") && line.contains(kind))
-}
-
-/// Fails if kubectl couldn't create an object, unless the object already exists.
-fn require_created(reply: &CommandOutput) -> Result<()> {
-    let mut lines = reply.stderr.lines().skip_while(|line| {
-        !line.to_lowercase().starts_with("error") || line.contains("already exists")
-    });
-    let first = lines.next();
-    if reply.success() || (first.is_none() && already_exists(reply, "\"")) {
-        return Ok(());
-    }
-
-    if first.is_none() {
-        return Err(kubectl::from_output("kubectl create", reply).into());
-    }
-
-    // Keep only the first error, which may span several lines. It causes the rest: nothing can be
-    // created in a namespace that doesn't exist.
-    let rest = lines.take_while(|line| !line.starts_with("Error from server"));
-    let stderr = first.into_iter().chain(rest).collect::<Vec<_>>().join("\n");
-    Err(kubectl::from_error_line("kubectl create", &stderr).into())
 }

@@ -2,7 +2,8 @@
 //!
 //! When a call fails or stalls, mqctl asks the API server whether it's ready. If it isn't, all
 //! calls wait for it together. If it is, a transient error is retried a few times, and any other
-//! error is final. A cluster that has never responded isn't waited for, because the likely cause is
+//! error is final. A server that says when to try again is obeyed, for as long as an outage may
+//! last. A cluster that has never responded isn't waited for, because the likely cause is
 //! a wrong context or a missing VPN.
 
 use std::sync::Mutex;
@@ -10,7 +11,7 @@ use std::time::Duration;
 
 use super::Connection;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::errors;
+use crate::kube::cause::{self, Outcome};
 use crate::system::clock::{Stopwatch, interruptible_sleep};
 use crate::system::http::{Request, Response};
 use crate::system::parallel::lock;
@@ -27,24 +28,13 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const BACKOFF: [u64; 5] = [100, 200, 400, 800, 1600];
 /// Further pauses once there has been an outage, since webhooks and tunnels may still be starting.
 const BACKOFF_AFTER_OUTAGE: [u64; 3] = [4000, 8000, 16000];
+/// For a server that says to try again at once.
+const MIN_PAUSE: Duration = Duration::from_millis(500);
 /// The failed readiness checks that affect mqctl. A server may run for days with any other.
 const ESSENTIAL_CHECKS: [&str; 4] =
     ["[-]etcd", "[-]informer-sync", "[-]poststarthook", "[-]shutdown"];
 /// Ends a call that breaks the connection each time it runs.
 const MAX_OUTAGES_PER_CALL: u32 = 10;
-
-/// What the result of an attempt says about the connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    /// The call succeeded, or got a definite answer.
-    Final,
-    /// The call failed, and the connection may or may not be to blame.
-    Unexplained,
-    /// The connection broke, or the server is overloaded.
-    Transient,
-    /// The server rejected the credential.
-    Unauthorized,
-}
 
 #[derive(Clone)]
 enum Probe {
@@ -123,12 +113,25 @@ impl Connection {
         let mut backoff = BACKOFF.into_iter().chain(further).map(Duration::from_millis);
         let mut outages = 0;
         self.wait_until_usable()?;
+        let started = Stopwatch::start();
 
         loop {
             let (outages_before, sent) = (self.outages(), Stopwatch::start());
             let (result, outcome) = attempt();
             if outcome == Outcome::Final || self.runner.is_interrupted() {
                 return Ok(result);
+            }
+
+            // Asking whether it's ready would only add to its load.
+            if let Outcome::Throttled(pause) = outcome {
+                if started.elapsed().saturating_add(pause) > self.link.outage_limit {
+                    return Ok(result);
+                }
+                interruptible_sleep(pause.max(MIN_PAUSE), &|| self.runner.is_interrupted());
+                if self.runner.is_interrupted() {
+                    return Ok(result);
+                }
+                continue;
             }
 
             if outcome == Outcome::Unauthorized {
@@ -221,7 +224,7 @@ impl Connection {
             Err(failure) if failure.kind == ErrorKind::TimedOut => {
                 // kubectl would hold on to a dead TCP connection for another 45 seconds.
                 self.reconnect();
-                Probe::Silent(errors::unreachable(&failure.message))
+                Probe::Silent(cause::unreachable(&failure.message))
             }
             Err(failure) => Probe::Silent(failure),
         };

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use zeroize::Zeroizing;
 
 use super::Metadata;
+use super::{Kind, Resource};
 use crate::system::secret::Secret;
 use crate::system::secret::references::SecretValues;
 
@@ -16,6 +17,10 @@ use crate::system::secret::references::SecretValues;
 pub struct ConfigMap {
     pub metadata: Metadata,
     pub data: BTreeMap<String, String>,
+}
+
+impl Resource for ConfigMap {
+    const KIND: Kind = Kind::ConfigMap;
 }
 
 /// A Kubernetes Secret. It doesn't implement `Debug`, because its data is secret and `kubectl
@@ -30,6 +35,10 @@ pub struct SecretObject {
     /// Plain values, which only a manifest can have.
     #[serde(rename = "stringData")]
     pub(crate) string_data: BTreeMap<String, serde_json::Value>,
+}
+
+impl Resource for SecretObject {
+    const KIND: Kind = Kind::Secret;
 }
 
 impl SecretObject {

@@ -4,6 +4,7 @@ use serde::Deserialize;
 
 use super::Metadata;
 use super::selector::Selector;
+use super::{Kind, Resource};
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -11,6 +12,10 @@ pub struct DisruptionBudget {
     metadata: Metadata,
     spec: BudgetSpec,
     pub status: BudgetStatus,
+}
+
+impl Resource for DisruptionBudget {
+    const KIND: Kind = Kind::PodDisruptionBudget;
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -3,6 +3,7 @@
 use serde::Deserialize;
 
 use super::Metadata;
+use super::{Kind, Resource};
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -17,6 +18,10 @@ pub struct Event {
     /// Newer components, such as the scheduler, set only this timestamp.
     #[serde(rename = "eventTime")]
     first_time: String,
+}
+
+impl Resource for Event {
+    const KIND: Kind = Kind::Event;
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -3,12 +3,17 @@
 use serde::Deserialize;
 
 use super::Metadata;
+use super::{Kind, Resource};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Ingress {
     pub(crate) metadata: Metadata,
     spec: Spec,
+}
+
+impl Resource for Ingress {
+    const KIND: Kind = Kind::Ingress;
 }
 
 #[derive(Default, Deserialize)]

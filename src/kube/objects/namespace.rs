@@ -4,12 +4,17 @@ use serde::Deserialize;
 
 use super::Condition;
 use super::Metadata;
+use super::{Kind, Resource};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct Namespace {
     metadata: Metadata,
     status: Status,
+}
+
+impl Resource for Namespace {
+    const KIND: Kind = Kind::Namespace;
 }
 
 #[derive(Default, Deserialize)]

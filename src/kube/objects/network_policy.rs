@@ -10,12 +10,17 @@ use serde_json::Value;
 use super::Metadata;
 use super::container::Container;
 use super::selector::Selector;
+use super::{Kind, Resource};
 
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct NetworkPolicy {
     pub(crate) metadata: Metadata,
     pub(crate) spec: Spec,
+}
+
+impl Resource for NetworkPolicy {
+    const KIND: Kind = Kind::NetworkPolicy;
 }
 
 #[derive(Clone, Default, Deserialize)]

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Condition;
 use super::Metadata;
+use super::{Kind, Resource};
 use crate::system::timestamp::Timestamp;
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -12,6 +13,10 @@ pub struct Node {
     pub metadata: Metadata,
     pub spec: NodeSpec,
     status: NodeStatus,
+}
+
+impl Resource for Node {
+    const KIND: Kind = Kind::Node;
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::Condition;
 use super::Metadata;
 use super::container::{Container, SecretSource, VolumeMount};
+use super::{Kind, Resource};
 use crate::system::timestamp::Timestamp;
 
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
@@ -16,6 +17,10 @@ pub struct Pod {
     pub metadata: Metadata,
     pub spec: PodSpec,
     pub status: PodStatus,
+}
+
+impl Resource for Pod {
+    const KIND: Kind = Kind::Pod;
 }
 
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]

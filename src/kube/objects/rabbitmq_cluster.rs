@@ -5,6 +5,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Condition;
+use super::{Kind, Resource};
 use super::{Metadata, kind, name};
 
 pub const KIND: &str = "RabbitmqCluster";
@@ -18,6 +19,10 @@ pub struct RabbitmqCluster {
     pub metadata: Metadata,
     pub(crate) spec: Value,
     status: Status,
+}
+
+impl Resource for RabbitmqCluster {
+    const KIND: Kind = Kind::RabbitmqCluster;
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

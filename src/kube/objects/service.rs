@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::Metadata;
+use super::{Kind, Resource};
 
 /// Cloud providers accept this annotation in place of `loadBalancerSourceRanges`.
 const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
@@ -17,6 +18,10 @@ pub struct Service {
     pub metadata: Metadata,
     pub spec: ServiceSpec,
     status: Status,
+}
+
+impl Resource for Service {
+    const KIND: Kind = Kind::Service;
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::container::{Container, Resources};
 use super::pod::Pod;
+use super::{Kind, Resource};
 use super::{Metadata, read};
 use crate::error::Failure;
 
@@ -16,6 +17,10 @@ pub struct StatefulSet {
     pub metadata: Metadata,
     pub spec: StatefulSetSpec,
     pub status: StatefulSetStatus,
+}
+
+impl Resource for StatefulSet {
+    const KIND: Kind = Kind::StatefulSet;
 }
 
 impl StatefulSet {

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use super::Condition;
 use super::Metadata;
 use super::container::Resources;
+use super::{Kind, Resource};
 use crate::kube::annotations::DATA_SINCE;
 use crate::system::units::{parse_bytes, readable_size};
 
@@ -16,6 +17,10 @@ pub struct VolumeClaim {
     pub metadata: Metadata,
     pub spec: VolumeClaimSpec,
     pub status: VolumeClaimStatus,
+}
+
+impl Resource for VolumeClaim {
+    const KIND: Kind = Kind::PersistentVolumeClaim;
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

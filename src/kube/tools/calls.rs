@@ -7,18 +7,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Tools;
 use crate::error::ErrorKind;
-use crate::kube::connection::{Connection, Outcome, subject_of};
+use crate::kube::cause::{self, Outcome};
+use crate::kube::connection::Connection;
+use crate::kube::kubectl::{self, stderr};
 use crate::kube::objects::{self, Metadata};
 use crate::kube::read::Read;
 use crate::kube::target::Target;
-use crate::kube::{errors, kubectl};
 use crate::system::clock::{self, Stopwatch};
 use crate::system::parallel::{self, lock};
-use crate::system::process::{CommandOutput, CommandSpec, Remote, Retry, Submission};
+use crate::system::process::{CommandOutput, CommandSpec, Remote, Retry};
 use crate::system::secret::SecretStore;
 use crate::system::units::format_duration;
 
@@ -70,7 +71,7 @@ impl Tools {
                 }
                 let result = attempt();
                 let outcome =
-                    result.as_ref().map_or_else(errors::outcome_of_error, |_| Outcome::Final);
+                    result.as_ref().map_or_else(stderr::outcome_of_error, |_| Outcome::Final);
                 (result, outcome)
             })
         })?
@@ -131,27 +132,24 @@ impl RemoteCall<'_> {
             let is_cut_off = self.connection.is_cut_off(time);
             is_abandoned() || if is_change { is_superseded() } else { is_cut_off }
         };
-        let reply = match self.remote.submission {
-            Some(submission) => self.submit(submission, &gives_up)?,
-            None => self.connection.runner.run_until(spec, self.secrets, &gives_up)?,
-        };
+        let reply = self.connection.runner.run_until(spec, self.secrets, &gives_up)?;
 
         if is_abandoned() {
             return Ok((reply, Outcome::Final));
         }
         if reply.is_abandoned() {
-            return Ok((CommandOutput::failed(errors::NOT_RESPONDING), Outcome::Transient));
+            return Ok((CommandOutput::failed(cause::NOT_RESPONDING), Outcome::Transient));
         }
         if !reply.success() {
             let is_exec = ["exec", "--"].iter().all(|word| spec.args.iter().any(|arg| arg == word));
-            let reply = if is_exec { errors::restate_denied_exec(reply) } else { reply };
-            let outcome = errors::outcome_of(&reply);
+            let reply = if is_exec { stderr::restate_denied_exec(reply) } else { reply };
+            let outcome = stderr::outcome_of(&reply);
             return Ok((reply, outcome));
         }
 
         // With `--ignore-errors`, `kubectl logs` prints a lost connection in place of a pod's log.
         let is_transient =
-            |line| errors::outcome_of(&CommandOutput::failed(line)) == Outcome::Transient;
+            |line| stderr::outcome_of(&CommandOutput::failed(line)) == Outcome::Transient;
         if spec.args.iter().any(|arg| arg == "--ignore-errors")
             && kubectl::log_errors(&reply.stdout).any(is_transient)
         {
@@ -162,28 +160,11 @@ impl RemoteCall<'_> {
         Ok((reply, Outcome::Final))
     }
 
-    fn submit(
-        &self,
-        submission: Submission,
-        gives_up: &(dyn Fn(Duration) -> bool + Sync),
-    ) -> Result<CommandOutput> {
-        let started = Stopwatch::start();
-        let input = serde_json::from_slice(&self.spec.stdin.fill(self.secrets)?)?;
-        let gives_up = |silence| silence > self.spec.limit || gives_up(silence);
-        let mut reply =
-            self.connection.submit(submission, &self.remote.namespace, input, &gives_up);
-
-        // The API server may quote a secret from the input.
-        reply.stderr = self.secrets.redact(&reply.stderr);
-        self.connection.runner.trace(self.spec, reply.code, started.elapsed());
-        Ok(reply)
-    }
-
     fn send_once(&self) -> Result<CommandOutput> {
         self.persist(|_| {
             let outages = self.connection.outages();
             let (reply, outcome) = self.attempt(self.spec)?;
-            if errors::was_never_sent(&reply) {
+            if stderr::was_never_sent(&reply) {
                 return Ok((reply, outcome));
             }
 
@@ -217,13 +198,9 @@ impl RemoteCall<'_> {
     fn find_stored(&self) -> Result<Option<CommandOutput>> {
         let input = self.spec.stdin.fill(self.secrets)?;
         let Ok(input) = serde_json::from_slice(&input) else { return Ok(None) };
-        let sent = kubectl::objects_in(input);
 
-        let names: Vec<String> = sent.iter().map(subject_of).collect();
-        let stored = self.tools.read(&kubectl::get(&self.target(), &names)).visible();
-        let has_all = stored.len() == sent.len()
-            && stored.iter().zip(&sent).all(|(stored, sent)| is_result_of(stored, sent));
-        Ok(has_all.then(|| CommandOutput::printed(json!({"items": stored}).to_string())))
+        let stored = self.tools.find_stored(&self.target(), &kubectl::objects_in(input));
+        Ok(stored.map(|stored| CommandOutput::printed(json!({"items": stored}).to_string())))
     }
 
     /// Objects are told apart by UID, because a StatefulSet reuses the names of its pods and
@@ -290,7 +267,7 @@ impl RemoteCall<'_> {
                     existing.insert(name, objects::parse(&found[0]["metadata"])?);
                 }
                 Read::Absent => {}
-                Read::Unknown(reason) => return Err(reason.failure("kubectl get").into()),
+                Read::Unknown(error) => return Err(error.failure("kubectl get").into()),
             }
         }
         Ok(existing)
@@ -313,27 +290,4 @@ fn not_gone(name: &str, metadata: &Metadata, limit: Duration) -> CommandOutput {
         reason += &format!("; its finalizers are {}", metadata.finalizers.join(", "));
     }
     CommandOutput::failed(&reason)
-}
-
-/// Whether an object has the content that mqctl sent. The platform may have added to it, and often
-/// rewrites a pod's spec.
-fn is_result_of(stored: &Value, sent: &Value) -> bool {
-    let mut parts = vec!["/metadata/labels", "/metadata/annotations", "/data", "/binaryData"];
-    if !matches!(objects::kind(sent), "Pod" | "Job") {
-        parts.push("/spec");
-    }
-
-    let has_part = |path: &str| {
-        sent.pointer(path)
-            .is_none_or(|sent| contains(stored.pointer(path).unwrap_or(&Value::Null), sent))
-    };
-    stored["metadata"]["deletionTimestamp"].is_null() && parts.into_iter().all(has_part)
-}
-
-fn contains(whole: &Value, part: &Value) -> bool {
-    match part {
-        Value::Object(fields) => fields.iter().all(|(key, value)| contains(&whole[key], value)),
-        Value::Null => true,
-        _ => whole == part,
-    }
 }

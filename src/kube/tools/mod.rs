@@ -11,7 +11,6 @@ use anyhow::Result;
 
 use super::connection::{Connection, Settings};
 use super::kubeconfig::Kubeconfig;
-use super::lease::HeldLease;
 use super::target::Target;
 use crate::error::Failure;
 use crate::system::clock;
@@ -19,10 +18,11 @@ use crate::system::parallel::{self, lock};
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program, Retry};
 use crate::system::secret::SecretStore;
 
-pub(crate) use reads::Listing;
+pub(crate) use held_lease::HeldLease;
 
 mod calls;
-mod reads;
+mod held_lease;
+mod lost_reply;
 
 /// Caps the parallelism of a batch, whose size may depend on what's in a namespace.
 const MAX_PROCESSES: usize = 16;
@@ -35,8 +35,8 @@ pub(crate) struct Tools {
     /// By kube context. Only `init` may use more than one.
     connections: Mutex<BTreeMap<Option<String>, Arc<Connection>>>,
     /// The Leases that this process must still hold in order to change anything.
-    pub(super) leases: Mutex<Vec<Arc<HeldLease>>>,
-    identity: OnceLock<Option<String>>,
+    leases: Mutex<Vec<Arc<HeldLease>>>,
+    pub(super) identity: OnceLock<Option<String>>,
     is_cleaning_up: AtomicBool,
     /// Helm's latest reply to each read since the last change.
     helm_reads: Mutex<Vec<(CommandSpec, CommandOutput)>>,

@@ -222,7 +222,7 @@ fn ask_pods(
     let mut answers = Answers::new();
     for (pod, reply) in pods.iter().zip(replies) {
         let reply = reply?;
-        if kubectl::kind_of(&reply.stderr) == ErrorKind::PermissionDenied {
+        if kubectl::kind_of(&reply) == ErrorKind::PermissionDenied {
             return Err(kubectl::from_output("kubectl exec", &reply).into());
         }
         answers.insert(pod.clone(), broker::read_partial(&reply));

@@ -1,22 +1,23 @@
 //! Finds a few pods among all of a cluster's, without holding more than a page of the others.
 
 use super::listed_pod::ListedPod;
-use crate::kube::read::Reason;
+use crate::kube::api::ApiError;
+use crate::kube::api::Listing;
 use crate::kube::target::Target;
-use crate::kube::tools::{Listing, Tools};
+use crate::kube::tools::Tools;
 
 /// Only the first page has been read. That's the whole list in most clusters, so a caller can begin
 /// a scan while it's still finding out which pods it wants.
 pub(crate) struct PodScan {
     listing: Option<Listing<ListedPod>>,
-    gap: Option<Reason>,
+    gap: Option<ApiError>,
 }
 
 pub(crate) struct FoundPods {
     /// `None` if not even the release's namespace could be searched.
     pub(crate) pods: Option<Vec<ListedPod>>,
     /// Why the search didn't cover the whole cluster, if it didn't.
-    pub(crate) gap: Option<Reason>,
+    pub(crate) gap: Option<ApiError>,
 }
 
 impl PodScan {

@@ -4,7 +4,7 @@ use crate::error::Failure;
 use crate::helm::manifest_diff::RESOURCE_POLICY;
 use crate::kube::kubectl;
 use crate::kube::objects::{Metadata, SecretObject, rabbitmq_cluster};
-use crate::kube::owner::MANAGED_BY;
+use crate::kube::target::MANAGED_BY;
 use crate::kube::target::{INSTANCE, RELEASE, Target};
 use crate::kube::tools::Tools;
 use crate::live::journal::Journal;

@@ -8,12 +8,12 @@ use anyhow::Result;
 use serde_json::Value;
 use strum::VariantArray as _;
 
-use crate::kube::gitops::{GitSync, SyncKind, SyncObject, SyncState};
 use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, Metadata, rabbitmq_cluster};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
+use crate::live::gitops::{GitSync, SyncKind, SyncObject, SyncState};
 use crate::live::ownership;
 use crate::live::state::ClusterState;
 
@@ -84,7 +84,7 @@ pub(super) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Res
         }
 
         let is_within_reach = matches!(state, SyncState::Active | SyncState::SuspendedByMqctl)
-            && tools.run(&object.try_suspension(target))?.success();
+            && object.can_suspend(tools, target);
         syncs.push(GitSync { object, state, is_within_reach });
     }
     Ok(syncs)

@@ -1,7 +1,7 @@
 //! The permissions that each command needs. mqctl checks them all with the API server before it
 //! changes anything.
 
-use crate::kube::kubectl::Permission;
+use crate::kube::objects::Permission;
 use crate::profile::Profile;
 
 /// Helm stores its release records in Secrets, and mqctl reads pods and logs while waiting for the

@@ -7,7 +7,7 @@ use super::permissions::{
 };
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::kubectl::Permission;
+use crate::kube::objects::Permission;
 use crate::kube::op::{Needs, Op};
 use crate::kube::permissions;
 use crate::kube::target::Target;

@@ -12,7 +12,8 @@ use crate::kube::tools::Tools;
 use crate::system::parallel;
 
 use crate::helm::{self, HelmRelease};
-use crate::kube::kubectl::{self, Permission};
+use crate::kube::kubectl;
+use crate::kube::objects::Permission;
 use crate::kube::{objects, operator, permissions};
 use crate::live::journal;
 use crate::live::refusals::require_supported_version;

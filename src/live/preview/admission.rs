@@ -1,19 +1,17 @@
 //! Asks the API server whether it would admit a pod. It accepts a StatefulSet whose pods it would
 //! deny, so only a dry run of the pod itself can tell.
 
-use std::time::Duration;
-
 use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::quota::Quotas;
 use crate::chart::refusal::names_pod_field;
+use crate::kube::api::{ApiError, Checked, Denier, DryRun};
 use crate::kube::kubectl;
 use crate::kube::objects::{self, rabbitmq_cluster, stateful_set};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::system::parallel;
-use crate::system::process::StdinPart;
 
 /// Whether the brokers' pods can be replaced, from best to worst. Each has the API server's reason.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +29,8 @@ pub(crate) enum Verdict {
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Answer {
     Admitted,
-    Denied(String),
+    /// There is no denier if the pod is invalid.
+    Denied(Option<Denier>, String),
     /// A webhook that every pod has to pass is down.
     Unavailable(String),
     Unknown(String),
@@ -63,23 +62,27 @@ fn judge(tools: &Tools, target: &Target, next: Option<&[Value]>) -> Result<Verdi
     let denied = if changes_rules { Verdict::Doubtful } else { Verdict::Denied };
 
     // The change may fix a field that `next_set` had to take from the old pod.
-    let may_be_guessed = |reason: &str| {
-        next.is_some() && (target.has_operator || reason.to_lowercase().contains("account"))
+    let may_be_guessed = |by: Option<&Denier>, reason: &str| {
+        // A policy may object to the account in its own words.
+        let is_about_account =
+            by == Some(&Denier::NoAccount) || reason.to_lowercase().contains("account");
+        next.is_some() && (target.has_operator || is_about_account)
     };
 
     let denies_both = for_new == for_old;
     let verdict = match (for_new, for_old) {
         (Answer::Unknown(reason), _) => Verdict::Unchecked(reason),
-        (Answer::Denied(reason), _) => match (depends_on_user(tools, target, &reason), denies_both)
-        {
-            (Some(true), true) => Verdict::Unchecked(reason),
-            // This user may create the old pod, so the policy objects to the change itself.
-            (Some(true), false) | (None, true) => Verdict::Doubtful(reason),
-            (_, true) if may_be_guessed(&reason) => Verdict::Doubtful(reason),
-            _ => return Ok(denied(reason)),
-        },
+        (Answer::Denied(by, reason), _) => {
+            match (depends_on_user(tools, target, by.as_ref(), &reason), denies_both) {
+                (Some(true), true) => Verdict::Unchecked(reason),
+                // This user may create the old pod, so the policy objects to the change itself.
+                (Some(true), false) | (None, true) => Verdict::Doubtful(reason),
+                (_, true) if may_be_guessed(by.as_ref(), &reason) => Verdict::Doubtful(reason),
+                _ => return Ok(denied(reason)),
+            }
+        }
         (Answer::Unavailable(reason), _) => Verdict::Doubtful(reason),
-        (Answer::Admitted, Answer::Denied(reason)) => Verdict::NoWayBack(reason),
+        (Answer::Admitted, Answer::Denied(_, reason)) => Verdict::NoWayBack(reason),
         (Answer::Admitted, _) => Verdict::Admitted,
     };
 
@@ -119,14 +122,22 @@ fn next_set(target: &Target, old: &Value, objects: &[Value]) -> Value {
 
 /// Whether the pod's controller might get another answer. `None` if there's no way to tell, because
 /// most users can't read a policy, which leaves only its message.
-fn depends_on_user(tools: &Tools, target: &Target, reason: &str) -> Option<bool> {
-    if !reason.contains("denied request") && !reason.contains("denied the request") {
-        return Some(false);
-    }
-    if let Some(rules) = fetch_policy(tools, target, reason) {
+fn depends_on_user(
+    tools: &Tools,
+    target: &Target,
+    by: Option<&Denier>,
+    reason: &str,
+) -> Option<bool> {
+    let rules = match by {
+        Some(Denier::Policy(name)) => fetch_policy(tools, target, name),
+        Some(Denier::Webhook) => None,
+        _ => return Some(false),
+    };
+    if let Some(rules) = rules {
         return Some(rules.contains("userInfo") || rules.contains("authorizer"));
     }
 
+    // These are the words of a policy's author, not Kubernetes'.
     let signs = ["username", "controller", "directly", "by hand"];
     if signs.iter().any(|sign| reason.to_lowercase().contains(sign)) {
         return Some(true);
@@ -137,42 +148,24 @@ fn depends_on_user(tools: &Tools, target: &Target, reason: &str) -> Option<bool>
 /// Sends the pod as a server-side dry run. A full quota is no denial here, because the pods that
 /// will make room still count.
 pub(crate) fn ask(tools: &Tools, target: &Target, pod: &Value) -> Answer {
-    // The pod's variables may hold passwords.
-    let call = kubectl::dry_run_create(target, vec![StdinPart::hidden("pod", pod.to_string())]);
-    let reply = match tools.run(&call.with_timeout(Duration::from_secs(30))) {
-        Ok(reply) if reply.success() => return Answer::Admitted,
-        Ok(reply) => reply,
-        Err(error) => return Answer::Unknown(format!("{error:#}")),
-    };
-
-    // A policy may list its requirements over several lines.
-    let lines: Vec<&str> = kubectl::error_lines(&reply.stderr).map(str::trim).collect();
-    let message = lines.join(" ");
-    let reason = message.split_once("\"STDIN\": ").map_or(&*message, |(_, it)| it).to_owned();
-    let says = |signs: &[&str]| signs.iter().any(|sign| message.contains(sign));
-
-    // The API server checks the quota and the name last.
-    if says(&["(AlreadyExists)", "exceeded quota: "]) {
-        return Answer::Admitted;
+    let tried = tools.api(target).dry_run(DryRun::Create, std::slice::from_ref(pod)).remove(0);
+    match tried.checked {
+        // The API server checks the quota and the name last.
+        Checked::Accepted(_)
+        | Checked::Rejected(
+            ApiError::AlreadyExists(_) | ApiError::Denied { by: Denier::FullQuota, .. },
+        ) => Answer::Admitted,
+        Checked::Rejected(ApiError::Denied { by, message }) => Answer::Denied(Some(by), message),
+        Checked::Rejected(ApiError::Invalid { message, .. }) => Answer::Denied(None, message),
+        Checked::Unchecked(ApiError::WebhookDown(message)) => Answer::Unavailable(message),
+        Checked::Rejected(error) | Checked::Unchecked(error) => {
+            Answer::Unknown(error.message().to_owned())
+        }
     }
-    if says(&["failed calling webhook"]) && !says(&["deadline exceeded", "timeout"]) {
-        return Answer::Unavailable(reason);
-    }
-    if !says(&[" is forbidden: ", " is invalid: ", "denied the request"]) {
-        return Answer::Unknown(kubectl::last_error_line(&reply));
-    }
-
-    let is_not_ready = says(&["status unknown for quota", "not yet ready to handle request"]);
-    let is_about_user =
-        says(&["cannot create resource", "security context constraint", "PodSecurityPolicy"]);
-    if is_not_ready || is_about_user { Answer::Unknown(reason) } else { Answer::Denied(reason) }
 }
 
-/// The spec of the policy that the reason names, if mqctl can read it.
-fn fetch_policy(tools: &Tools, target: &Target, reason: &str) -> Option<String> {
-    let (_, rest) = reason.split_once("ValidatingAdmissionPolicy '")?;
-    let (name, _) = rest.split_once('\'')?;
-
+/// The spec of a policy, if mqctl can read it.
+fn fetch_policy(tools: &Tools, target: &Target, name: &str) -> Option<String> {
     let query = kubectl::get(target, &[format!("validatingadmissionpolicy/{name}")]);
     Some(tools.read(&query).visible().pop()?["spec"].to_string())
 }

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::field_path;
 use crate::system::units::is_same_quantity;
 
 /// Whether applying `next` would undo somebody's edit of this field, such as
@@ -18,26 +19,8 @@ fn is_same(field: &str, one: &Value, other: &Value) -> bool {
     one == other || (field.contains(".resources.") && is_same_quantity(one, other))
 }
 
-/// Follows a path as server-side apply prints it. A key may itself contain dots.
 fn lookup<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
-    if path.is_empty() {
-        return Some(value);
-    }
-
-    if let Some(selected) = path.strip_prefix('[') {
-        let (selector, rest) = selected.split_once(']')?;
-        let item = value.as_array()?.iter().find(|item| is_selected(item, selector))?;
-        return lookup(item, rest);
-    }
-
-    let path = path.strip_prefix('.')?;
-    value.as_object()?.iter().find_map(|(key, child)| lookup(child, path.strip_prefix(key)?))
-}
-
-/// `selector` lists the item's keys, as in `containerPort=5672,protocol="TCP"`.
-fn is_selected(item: &Value, selector: &str) -> bool {
-    let mut keys = selector.split(',').filter_map(|pair| pair.split_once('='));
-    keys.all(|(key, json)| serde_json::from_str(json).is_ok_and(|value: Value| item[key] == value))
+    value.pointer(&field_path::to_pointer(value, path)?)
 }
 
 #[cfg(test)]

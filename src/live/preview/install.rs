@@ -3,19 +3,18 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::refusal::{forbidden, refused, rejected};
-use super::{dry_run, is_stateful_set, with_helm_metadata};
-use crate::error::Failure;
+use super::validation::{Setting, Validation, Validator};
 use crate::helm::hooks;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
-use crate::kube::objects::{self, stateful_set};
+use crate::kube::objects::{self, Kind, stateful_set};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
+use crate::live::ownership::with_helm_metadata;
 use crate::live::state::Existence;
-use crate::system::process::{CommandOutput, CommandSpec};
 
 /// Checks that the API server accepts the objects of a fresh install. Includes a pod from the
-/// StatefulSet, because quotas and Pod Security only apply to pods.
+/// StatefulSet, because quotas and Pod Security only apply to pods. `is_reinstall` says that the
+/// brokers have run with this profile before.
 ///
 /// # Errors
 /// The API server rejects one of them.
@@ -24,53 +23,39 @@ pub(crate) fn require_accepted(
     target: &Target,
     namespace: Existence,
     objects: &[Value],
-) -> Result<()> {
+    is_reinstall: bool,
+) -> Result<Validation> {
     if objects.is_empty() {
-        return Ok(());
+        return Ok(Validation::default());
     }
 
-    let reply = tools.run(&dry_run_install(target, namespace, objects))?;
-    match install_rejection(&reply, namespace) {
-        Some(failure) => Err(failure.into()),
-        None => Ok(()),
-    }
-}
-
-/// The dry run for a fresh install's objects and first pod.
-fn dry_run_install(target: &Target, namespace: Existence, objects: &[Value]) -> CommandSpec {
-    let is_hook = |object: &Value| !object["metadata"]["annotations"][hooks::ANNOTATION].is_null();
-    let mut checked: Vec<Value> =
-        objects.iter().filter(|object| !is_hook(object)).cloned().collect();
-    for set in with_stateful_sets(objects).iter().filter(|object| is_stateful_set(object)) {
-        checked.push(first_pod(set));
-    }
+    let mut checked = objects.to_vec();
+    checked.retain(|object| objects::annotation(object, hooks::ANNOTATION).is_none());
+    let sets = with_stateful_sets(objects);
+    checked.extend(sets.iter().filter(|it| Kind::of(it) == Some(Kind::StatefulSet)).map(first_pod));
 
     // A dry run needs a namespace that exists. An object that is invalid in one namespace is
     // invalid in all of them.
     let mut target = target.clone();
+    let mut setting = Setting::InPlace;
     if namespace == Existence::Missing {
+        setting = Setting::Elsewhere;
         "default".clone_into(&mut target.namespace);
         for metadata in checked.iter_mut().filter_map(|object| object["metadata"].as_object_mut()) {
             metadata.remove("namespace");
         }
     }
-    dry_run(&target, &with_helm_metadata(&target, checked), true)
-}
 
-/// Returns an error if the reply to `dry_run_install` shows that the install would fail.
-fn install_rejection(reply: &CommandOutput, namespace: Existence) -> Option<Failure> {
-    let reason = if namespace == Existence::Missing {
-        refused(reply).filter(|reason| is_about_the_object(reason))
-    } else {
-        refused(reply).or_else(|| forbidden(reply))
-    };
-    Some(rejected(&reason?))
-}
+    let mut checked = with_helm_metadata(&target, checked);
+    let validator = Validator { tools, target: &target, setting, deployed: &[], is_upgrade: false };
+    let mut validation = validator.validate(&mut checked, |_| false)?;
 
-/// Whether the rejection is about the object itself, rather than a policy or a name clash in the
-/// stand-in namespace.
-fn is_about_the_object(reason: &str) -> bool {
-    !["denied", "Forbidden", "immutable"].iter().any(|word| reason.contains(word))
+    // A field that Helm has been dropping all along must not keep the brokers from coming back.
+    if is_reinstall && validation.rejection.is_some() && !validator.uses_server_side_apply()? {
+        let deployed = &checked.clone();
+        validation = Validator { deployed, ..validator }.validate(&mut checked, |_| false)?;
+    }
+    Ok(validation.require_accepted()?)
 }
 
 /// The service account is omitted because it may not exist yet.

@@ -2,39 +2,39 @@
 //! accept it. Nothing is changed.
 
 use anyhow::Result;
-use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::deployed::Deployed;
-use super::ownership;
+use super::ownership::{as_list, with_helm_metadata};
 use super::state::{BrokerSet, ClusterState};
-use crate::error::{ErrorKind, kind_of};
 use crate::helm;
 use crate::helm::manifest_diff::ManifestDiff;
+use crate::kube::api::FieldConflict;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::kube::{annotations, kubectl, objects, operator};
+use crate::kube::{annotations, objects, operator};
 use crate::live::install_options::require_supported_helm;
 use crate::system::parallel;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use public::PublicRendering;
-use refusal::{first_refusal, parse_conflicts, rejected};
+use validation::{Setting, Validator};
 
 pub(crate) use install::require_accepted;
-pub(crate) use refusal::refused;
+pub use validation::Validation;
 
 pub(crate) mod admission;
 pub(crate) mod chart_match;
 mod edits;
+mod field_path;
 mod install;
 pub(crate) mod profile_objects;
 mod public;
 pub(crate) mod quota;
-mod refusal;
 pub(crate) mod render;
+pub(super) mod validation;
 
 /// The next revision of a release, before Helm creates it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,19 +51,7 @@ pub struct UpgradePreview {
     pub deployed: Vec<Value>,
     /// A JSON List of the objects whose fields an upgrade resets if they were changed outside Helm.
     pub objects: String,
-}
-
-/// A field that Helm sets and that another field manager has changed since. Helm 4 refuses to
-/// upgrade over it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct FieldConflict {
-    pub field: String,
-    /// The field manager, such as `kubectl-patch`.
-    pub manager: String,
-    /// False if the field is as Helm deployed it, or as it's about to.
-    #[serde(skip)]
-    pub is_edited: bool,
+    pub validation: Validation,
 }
 
 /// Fetches both Helm manifests and the brokers' status in parallel, then validates the new objects
@@ -105,27 +93,45 @@ pub(crate) fn preview(
         changes.redact(&|text| secrets.redact(text) != text);
     }
 
-    let (objects, checked) = lists_for_dry_run(target, rendered.clone(), live, &changes.immutable);
-    let conflicts = match (field_conflicts(tools, target, &objects, &checked), &public) {
-        // The rejection quotes the invalid value, which could be a secret.
-        (Err(error), Some(public)) if kind_of(&error) == ErrorKind::InvalidProfile => {
-            let (objects, checked) =
-                lists_for_dry_run(target, public.clone(), live, &changes.immutable);
-            field_conflicts(tools, target, &objects, &checked)?;
+    let previous = yaml::parse_documents(&next.previous);
+    let validator = Validator {
+        tools,
+        target,
+        setting: Setting::InPlace,
+        deployed: &previous,
+        is_upgrade: true,
+    };
+
+    // An upgrade resets no field of a StatefulSet that it recreates.
+    let recreates = live.is_some() && !changes.immutable.is_empty();
+    let may_conflict = |object: &Value| !(recreates && is_stateful_set(object));
+    let mut tried = for_dry_run(target, rendered.clone(), live, &changes.immutable);
+    let mut validation = validator.validate(&mut tried, may_conflict)?;
+    tried.retain(may_conflict);
+
+    // The API server may quote a value, which could be a secret.
+    if let Some(public) = public.as_ref().filter(|_| validation.has_text()) {
+        let is_rejected = validation.rejection.is_some();
+        let mut public = for_dry_run(target, public.clone(), live, &changes.immutable);
+        validation = validation.in_words_of(validator.validate(&mut public, |_| false)?);
+
+        if is_rejected && validation.rejection.is_none() {
             return Err(public::withheld("the API server rejected the chart").into());
         }
-        (conflicts, _) => conflicts?,
-    };
-    let keeps_old_field = conflicts.is_none() && uses_server_side_apply(tools, target)?;
+    }
+    let validation = validation.require_accepted()?;
+    let keeps_old_field = validation.has_old_field && validator.uses_server_side_apply()?;
 
-    let mut foreign = conflicts.unwrap_or_default();
+    // Resetting the fields would fail on the old one, too.
+    let mut foreign =
+        if validation.has_old_field { Vec::new() } else { validation.conflicts.clone() };
     foreign.retain(|conflict| conflict.manager != annotations::PACER);
     if target.has_operator {
         foreign.retain(|conflict| conflict.manager != operator::FIELD_MANAGER);
     }
 
     let rendered = with_stateful_sets(&public.unwrap_or(rendered));
-    let deployed = with_stateful_sets(&yaml::parse_documents(&next.previous));
+    let deployed = with_stateful_sets(&previous);
     if let Some(live) = live {
         let [before, after] = [&deployed, &rendered].map(|objects| {
             let is_ours =
@@ -139,12 +145,21 @@ pub(crate) fn preview(
         }
     }
 
-    let preview = UpgradePreview { changes, foreign, keeps_old_field, rendered, deployed, objects };
+    let objects = as_list(&tried);
+    let preview = UpgradePreview {
+        changes,
+        foreign,
+        keeps_old_field,
+        rendered,
+        deployed,
+        objects,
+        validation,
+    };
     Ok((preview, broker_replies))
 }
 
-/// Validates a revision whose StatefulSet will be created from scratch, and returns the fields of
-/// its other objects that Helm would refuse to overwrite.
+/// Validates a revision whose StatefulSet will be created from scratch. Its conflicts are the fields
+/// of the other objects that Helm would refuse to overwrite.
 ///
 /// # Errors
 /// The API server rejects an object.
@@ -152,19 +167,22 @@ pub(crate) fn with_new_stateful_set(
     tools: &Tools,
     target: &Target,
     objects: &[Value],
-) -> Result<Vec<FieldConflict>> {
+) -> Result<Validation> {
     // Under its own name, it would be merged with the existing one.
     let mut objects = objects.to_vec();
     for set in objects.iter_mut().filter(|object| is_stateful_set(object)) {
         set["metadata"]["name"] = "mqctl-dry-run".into();
     }
 
-    let list = with_helm_metadata(target, objects);
-    let mut conflicts = field_conflicts(tools, target, &list, &list)?.unwrap_or_default();
-    if !conflicts.is_empty() && !uses_server_side_apply(tools, target)? {
-        conflicts.clear();
+    let validator =
+        Validator { tools, target, setting: Setting::Replacing, deployed: &[], is_upgrade: true };
+    let mut objects = with_helm_metadata(target, objects);
+    let mut validation = validator.validate(&mut objects, |_| true)?.require_accepted()?;
+
+    if !validation.conflicts.is_empty() && !validator.uses_server_side_apply()? {
+        validation.conflicts.clear();
     }
-    Ok(conflicts)
+    Ok(validation)
 }
 
 pub(crate) struct NextManifest {
@@ -234,22 +252,15 @@ pub(crate) fn compare(
     Ok((changes, NextManifest { manifest: next, previous: deployed, public }, broker_replies))
 }
 
-/// Returns the objects whose fields an upgrade may reset, and the objects for the API server to
-/// validate. If the StatefulSet has to be recreated, it's left out of the first list and keeps its
-/// current immutable fields in the second.
-fn lists_for_dry_run(
+/// The objects for the API server to validate. If the StatefulSet has to be recreated, it keeps its
+/// current immutable fields.
+fn for_dry_run(
     target: &Target,
     mut objects: Vec<Value>,
     live: Option<&BrokerSet>,
     immutable: &[String],
-) -> (String, String) {
-    let live = match live {
-        Some(live) if !immutable.is_empty() => live,
-        _ => {
-            let all = with_helm_metadata(target, objects);
-            return (all.clone(), all);
-        }
-    };
+) -> Vec<Value> {
+    let Some(live) = live else { return with_helm_metadata(target, objects) };
 
     // Without its first claim template, the new StatefulSet would mount a volume that doesn't exist.
     // The planner refuses that change anyway, and can say why.
@@ -268,74 +279,7 @@ fn lists_for_dry_run(
         }
     }
 
-    let others = objects.iter().filter(|object| !is_stateful_set(object)).cloned().collect();
-    (with_helm_metadata(target, others), with_helm_metadata(target, objects))
-}
-
-/// The objects as a JSON List, with Helm's ownership metadata. Applying them without it would strip
-/// it from the live objects.
-pub(crate) fn with_helm_metadata(target: &Target, mut objects: Vec<Value>) -> String {
-    for object in &mut objects {
-        ownership::add_helm_metadata(object, target);
-    }
-    json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string()
-}
-
-/// The fields that were changed outside Helm. Fails if the API server rejects an object. Returns
-/// `None` if the objects are valid but server-side apply can't turn the existing StatefulSet into
-/// the new one.
-fn field_conflicts(
-    tools: &Tools,
-    target: &Target,
-    objects: &str,
-    checked: &str,
-) -> Result<Option<Vec<FieldConflict>>> {
-    let calls = [dry_run(target, objects, false), dry_run(target, checked, true)];
-    let replies = tools.run_all(&calls).into_iter().collect::<Result<Vec<_>>>()?;
-
-    let Some(reason) = replies.iter().find_map(refused) else {
-        return Ok(Some(parse_conflicts(&replies[0].stderr)));
-    };
-    if !is_caused_by_old_field(tools, target, checked, &reason)? {
-        return Err(rejected(&reason).into());
-    }
-
-    let about_other_objects =
-        replies[1].stderr.lines().filter(|line| !line.contains("StatefulSet"));
-    match first_refusal(about_other_objects) {
-        Some(reason) => Err(rejected(&reason).into()),
-        None => Ok(None),
-    }
-}
-
-/// Whether the new StatefulSet is invalid only when merged with an old field, such as a `value`
-/// replaced by a `valueFrom`. Server-side apply keeps such a field if Helm 3 or another program
-/// wrote it.
-fn is_caused_by_old_field(
-    tools: &Tools,
-    target: &Target,
-    objects: &str,
-    reason: &str,
-) -> Result<bool> {
-    let has_exclusive_fields = reason.contains("may not be specified when")
-        || reason.contains("may not specify more than");
-    if !has_exclusive_fields || !reason.contains("StatefulSet") {
-        return Ok(false);
-    }
-
-    let reply = tools.run(&kubectl::dry_run_replace(target, objects, "name"))?;
-    let accepted = format!("statefulset.apps/{}", target.stateful_set);
-    Ok(reply.stdout.lines().any(|line| line == accepted))
-}
-
-/// Whether Helm uses server-side apply. Helm 4 does, unless Helm 3 installed the release.
-fn uses_server_side_apply(tools: &Tools, target: &Target) -> Result<bool> {
-    let reply = tools.run(&helm::metadata(target))?;
-    Ok(helm::parse_json::<Value>("helm get metadata", &reply)?["applyMethod"] == "ssa")
-}
-
-fn dry_run(target: &Target, objects: &str, forced: bool) -> CommandSpec {
-    kubectl::dry_run_apply(target, vec![StdinPart::Text(objects.to_owned())], forced)
+    with_helm_metadata(target, objects)
 }
 
 fn is_stateful_set(object: &Value) -> bool {

@@ -10,11 +10,12 @@ use serde_json::Value;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::manifest_diff::object_name;
+use crate::kube::api::ApiError;
 use crate::kube::kubectl;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::reference::{Place, Reference, ReferencedKind};
 use crate::kube::objects::stateful_set::StatefulSetSpec;
-use crate::kube::read::{Read, Reason};
+use crate::kube::read::Read;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::rendered::RenderedRelease;
@@ -127,7 +128,7 @@ pub(crate) fn fetch(
         match read {
             Read::Found(found) => objects.extend(found),
             Read::Absent => {}
-            Read::Unknown(Reason::Forbidden(_)) => forbidden.push(name.clone()),
+            Read::Unknown(ApiError::Forbidden(_)) => forbidden.push(name.clone()),
             Read::Unknown(reason) => {
                 let reason = reason.message();
                 let message = one_line(&format!("cannot check whether `{name}` exists: {reason}"));

@@ -10,10 +10,10 @@ use crate::chart::version::Version;
 use crate::chart::{self, ChartFamily, ProfileField, split_title};
 use crate::helm::record::{ReleaseRecord, objects_of_kind};
 use crate::helm::review;
+use crate::kube::api::ApiError;
 use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
 use crate::kube::objects::{self, Service};
-use crate::kube::read::Reason;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::failed_read::FailedRead;
@@ -199,7 +199,7 @@ fn deleted_services(
     record: &ReleaseRecord,
     brokers: &StatefulSetSpec,
     target: &Target,
-) -> Result<Vec<String>, Reason> {
+) -> Result<Vec<String>, ApiError> {
     let is_for_clients = |service: Service| {
         service.selects(&brokers.template.metadata)
             && brokers.service_name != Some(service.metadata.name)

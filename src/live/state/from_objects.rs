@@ -6,9 +6,9 @@ use super::{BrokerPod, BrokerSet, ClusterState, Existence, RetiredSecrets, Secre
 use crate::chart::ResourceNames;
 use crate::error::Failure;
 use crate::kube::objects::{self, ConfigMap, Namespace, SecretObject, Service, rabbitmq_cluster};
-use crate::kube::recovery::{GIVEN_UP_KEY, HELD_KEY};
 use crate::live::credentials::tls_secret::TlsSecret;
 use crate::live::journal::StoredJournal;
+use crate::live::recovery::{GIVEN_UP_KEY, HELD_KEY};
 use crate::system::secret::{SecretKind, SecretStore};
 
 /// Annotations that show `OpenShift` is assigning user IDs: a namespace's UID range, and the

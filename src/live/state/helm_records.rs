@@ -13,7 +13,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm::record::ReleaseRecord;
 use crate::helm::removed_apis::{self, RemovedApi, ServedApis};
 use crate::helm::{self, HelmRelease, record_secrets};
-use crate::kube::read::Reason;
+use crate::kube::api::ApiError;
 use crate::kube::target::{Origin, Target};
 use crate::kube::tools::Tools;
 use crate::live::data_location;
@@ -125,12 +125,12 @@ pub(crate) fn fetch_latest(context: &Context, target: &Target) -> Result<Option<
 
 /// Reads the records, and checks any possibly removed APIs with the API server. Returns `None` for
 /// the built-in chart, which has never used a removed API.
-pub(crate) fn fetch(tools: &Tools, release: &Release) -> Option<Result<HelmRecords, Reason>> {
+pub(crate) fn fetch(tools: &Tools, release: &Release) -> Option<Result<HelmRecords, ApiError>> {
     let has_records = release.target.origin != Origin::Objects;
     (has_records && release.profile.chart != ChartRef::Builtin).then(|| read(tools, release))
 }
 
-fn read(tools: &Tools, release: &Release) -> Result<HelmRecords, Reason> {
+fn read(tools: &Tools, release: &Release) -> Result<HelmRecords, ApiError> {
     let target = &release.target;
     let secrets = tools.read(&record_secrets::list(target));
     if let Some((_, reason)) = secrets.unknown().next() {
@@ -170,7 +170,7 @@ fn fetch_served_apis(
     tools: &Tools,
     target: &Target,
     records: &[&ReleaseRecord],
-) -> Result<ServedApis, Reason> {
+) -> Result<ServedApis, ApiError> {
     let apis: BTreeSet<String> = records
         .iter()
         .flat_map(|record| removed_apis::possibly_removed(record.manifest()))

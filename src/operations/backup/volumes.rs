@@ -3,9 +3,9 @@
 use serde_json::Value;
 
 use super::archive::Mount;
+use crate::engine::helper_pod::{self, HelperPod, container};
 use crate::engine::helper_pods::StartHelperPod;
 use crate::engine::{Condition, Step};
-use crate::kube::helper_pod::{self, HelperPod, container};
 use crate::kube::objects;
 use crate::kube::objects::container::Probe;
 use crate::live::state::ClusterState;

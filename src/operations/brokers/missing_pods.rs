@@ -9,6 +9,7 @@ use crate::chart::ResourceNames;
 use crate::engine::Task;
 use crate::engine::execution::Execution;
 use crate::error::Failure;
+use crate::kube::api::ApiError;
 use crate::kube::kubectl;
 use crate::kube::objects::{self, Kind, stateful_set};
 use crate::kube::op::Op;
@@ -87,10 +88,9 @@ pub(super) fn create(run: &Execution<'_>) -> Result<Vec<(String, Result<(), Fail
         let reply = run.run(kubectl::create(target, Kind::Pod, manifest).command())?;
 
         // The controller may have been faster.
-        let outcome = if reply.success() || reply.stderr.contains("(AlreadyExists)") {
-            Ok(())
-        } else {
-            Err(kubectl::from_output("kubectl create", &reply))
+        let outcome = match kubectl::errors(&reply)[..] {
+            [] | [ApiError::AlreadyExists(_)] => Ok(()),
+            _ => Err(kubectl::from_output("kubectl create", &reply)),
         };
         outcomes.push((name.clone(), outcome));
     }

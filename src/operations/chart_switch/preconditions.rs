@@ -13,11 +13,11 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::object_name;
-use crate::kube::gitops::SyncState;
 use crate::kube::objects;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::live::data_location::Separation;
+use crate::live::gitops::SyncState;
 use crate::live::refusals::{refusal, require_installed, require_started};
 use crate::live::rendered::RenderedRelease;
 use crate::live::state::helm_records;
@@ -217,8 +217,11 @@ pub(crate) fn require_fit(context: &Context, switch: &Switch<'_>) -> Result<()> 
             .into());
     }
 
-    let conflicts = preview::with_new_stateful_set(&context.tools, &new.target, next.objects())?;
-    match conflicts.first() {
+    let validation = preview::with_new_stateful_set(&context.tools, &new.target, next.objects())?;
+    if !live.is_outage() {
+        validation.require_webhooks()?;
+    }
+    match validation.conflicts.first() {
         Some(conflict) if live.journal.chart_switch().is_none() => {
             Err(changed_outside_helm(live, &format!("`{}`", one_line(&conflict.field))).into())
         }

@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::context::Context;
 use crate::engine::lease;
-use crate::kube::kubectl::Permission;
+use crate::kube::objects::Permission;
 use crate::live::Live;
 use crate::live::observe::{StateQuery, require_can_rotate};
 use crate::profile::Release;

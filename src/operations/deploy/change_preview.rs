@@ -73,10 +73,9 @@ fn fetch_next_revision(
         .commands(target, state.running(), &profile.credentials.username, secrets);
     let (preview, replies) = compare_revisions(context, request, queries)?;
 
-    let mut cannot_grow = None;
-    if let Some(preview) = &preview {
-        cannot_grow = fetch_resize_error(context, request, preview)?;
-    }
+    let cannot_grow = preview.as_ref().and_then(|preview| {
+        recreate_statefulset::fetch_resize_error(&context.tools, request, &preview.changes)
+    });
 
     let answers: Vec<_> = state
         .running()
@@ -127,20 +126,6 @@ fn compare_revisions(
         secrets,
     )?;
     Ok((Some(preview), replies))
-}
-
-/// The API server's error if the volumes have to grow but cannot.
-fn fetch_resize_error(
-    context: &Context,
-    request: &ChangeRequest<'_>,
-    preview: &UpgradePreview,
-) -> Result<Option<String>> {
-    let Some(dry_run) = recreate_statefulset::dry_run_resize(request, &preview.changes) else {
-        return Ok(None);
-    };
-
-    let reply = context.tools.run_with_secrets(&dry_run, &request.credentials.secrets)?;
-    Ok(if reply.success() { None } else { Some(reply.stderr) })
 }
 
 /// Adds a hint if the chart couldn't find mqctl's Secret, since the brokers still have its

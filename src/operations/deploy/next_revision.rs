@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::kube::api::ApiError;
 use crate::live::preview::UpgradePreview;
 use crate::live::state::ClusterState;
 use crate::rabbitmq::BrokerStatus;
@@ -14,7 +15,7 @@ pub struct NextRevision {
     /// Each running broker's pod name, with its response or the reason it didn't respond.
     pub answers: Vec<(String, Result<BrokerStatus, String>)>,
     /// Why the API server won't let the volumes grow.
-    pub cannot_grow: Option<String>,
+    pub cannot_grow: Option<ApiError>,
     /// The chart's Secrets that Helm might otherwise delete.
     pub secrets_to_keep: Vec<String>,
     /// The file that the definitions are saved to.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::helm::manifest_diff::{ChangeKind, FieldChange, ManifestDiff, ObjectChange};
-use crate::live::preview::FieldConflict;
+use crate::kube::api::FieldConflict;
 use crate::text::plurals;
 use crate::text::{Style, Text, text};
 

@@ -184,7 +184,7 @@ fn other_volumes(request: &ChangeRequest<'_>) -> Option<Failure> {
     // The volumes can grow if their StorageClass allows it.
     let claims: Vec<&str> = state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     let desired_size = release.profile.storage.size.as_str();
-    let resize = kubectl::resize_claims(&release.target, &claims, desired_size, false);
+    let resize = kubectl::resize_claims(&release.target, &claims, desired_size);
     let live_size = other_size.actual.unwrap_or_default();
     let failure = refusal(ErrorCode::Volumes, &other_size.message)
         .hint(Text::setting(format!("storage: {{size: {live_size}}}")).comment("in the profile"))

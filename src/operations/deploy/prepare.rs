@@ -42,7 +42,7 @@ use crate::live::observe::permissions::{
     install_permissions,
 };
 use crate::live::observe::{StateQuery, require_can_change};
-use crate::live::preview::{chart_match, require_accepted};
+use crate::live::preview::{Validation, chart_match, require_accepted};
 use crate::live::state::{BrokerSet, Existence, helm_records};
 use crate::live::{Live, config_edits, misread};
 use crate::operations::backup::{move_volumes, schedule};
@@ -293,7 +293,7 @@ fn plan_request(
     let mut fallout =
         Revisions::fetch(context, request, &preview)?.check(context, request, next)?;
     require_matching_chart(request, objects)?;
-    require_new_objects_accepted(context, request, objects)?;
+    let validation = validate(context, request, &preview)?;
 
     // A refusal only gives the first reason, so show the user the full report as well.
     let compatibility = version_check::fetch_compatibility(context, request, next)?;
@@ -345,7 +345,10 @@ fn plan_request(
 
     if phases.helm.is_none() {
         outline.warnings.extend(references::check(context, &change)?);
+    } else if !state.is_outage() && !is_reinstall(request) {
+        validation.require_webhooks()?;
     }
+    outline.warnings.extend(validation.warnings());
     outline.warnings.extend(access.warnings);
     outline.warnings.extend(check_open_users(context, &change, objects)?);
     outline.warnings.extend(release.rehearsal_warning());
@@ -513,12 +516,12 @@ fn require_matching_chart(request: &ChangeRequest<'_>, objects: &[Value]) -> Res
     Ok(())
 }
 
-/// Asks the API server whether it would accept the objects for a first install or a rebuild.
-fn require_new_objects_accepted(
+/// What the API server says about the chart's objects. The preview of an upgrade has already asked.
+fn validate(
     context: &Context,
     request: &ChangeRequest<'_>,
-    objects: &[Value],
-) -> Result<()> {
+    preview: &ChangePreview,
+) -> Result<Validation> {
     let state = request.state;
     let target = &request.release.target;
     let namespace = match request.opt_ins.replaces_release {
@@ -526,10 +529,24 @@ fn require_new_objects_accepted(
         // `default` namespace.
         true if target.namespace != "default" => Existence::Missing,
         false if state.release.is_missing() && state.stateful_set.is_none() => state.namespace,
-        _ => return Ok(()),
+        _ => {
+            return Ok(preview
+                .next
+                .preview
+                .as_ref()
+                .map(|it| it.validation.clone())
+                .unwrap_or_default());
+        }
     };
 
-    require_accepted(&context.tools, target, namespace, objects)
+    require_accepted(&context.tools, target, namespace, &preview.objects, is_reinstall(request))
+}
+
+/// Whether the change brings back brokers that have run before.
+fn is_reinstall(request: &ChangeRequest<'_>) -> bool {
+    let ChangeRequest { state, opt_ins, .. } = *request;
+    let has_volumes = state.stateful_set.is_none() && !state.claims.is_empty();
+    opt_ins.brings_back || opt_ins.replaces_release || has_volumes
 }
 
 fn find_risks(request: &ChangeRequest<'_>, preview: &ChangePreview) -> Vec<Finding> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 use super::release_change::ReleaseChange;
-use crate::kube::helper_pod::container;
+use crate::engine::helper_pod::container;
 use crate::live::journal::RecordedChange;
 use crate::profile::{self, record};
 use crate::system::secret::in_values::MASK;

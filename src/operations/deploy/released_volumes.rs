@@ -10,7 +10,6 @@ use super::request::ChangeRequest;
 use crate::engine::Caveat;
 use crate::kube::kubectl;
 use crate::kube::objects::Metadata;
-use crate::kube::read::Reason;
 use crate::kube::tools::Tools;
 use crate::live::state::Existence;
 use crate::profile::Release;
@@ -57,8 +56,9 @@ pub(super) fn check(tools: &Tools, request: &ChangeRequest<'_>) -> Option<Caveat
     let mut volumes: Vec<Volume> =
         match tools.read_large(&kubectl::list_all(target, "persistentvolumes")) {
             Ok(volumes) => volumes,
-            Err(Reason::Forbidden(_) | Reason::NoSuchKind(_)) => return None,
-            Err(Reason::Failed(failure)) => {
+            Err(error) if error.is_out_of_reach() => return None,
+            Err(error) => {
+                let failure = error.failure("kubectl get");
                 let line = format!(
                     "Could not look for volumes of an earlier installation: {}",
                     failure.message

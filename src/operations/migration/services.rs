@@ -21,7 +21,7 @@ use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::Pod;
 use crate::kube::objects::{self, Kind, Service};
 use crate::kube::op::Op;
-use crate::kube::owner::MANAGED_BY;
+use crate::kube::target::MANAGED_BY;
 use crate::kube::target::Target;
 use crate::live::ownership::{self, belongs_to_release};
 use crate::live::refusals::refusal;

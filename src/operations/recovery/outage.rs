@@ -23,8 +23,9 @@ use crate::diagnosis::outage::strategy::{
 };
 use crate::engine::{Plan, lease};
 use crate::error::Failure;
-use crate::kube::kubectl::{self, Permission};
+use crate::kube::kubectl;
 use crate::kube::objects;
+use crate::kube::objects::Permission;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::live::credentials::{self, UnfinishedRotation};

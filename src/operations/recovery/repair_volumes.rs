@@ -7,7 +7,7 @@ use crate::diagnosis::catalog::FileKind;
 use crate::diagnosis::outage::evidence::damage::repair_loss;
 use crate::engine::{Danger, Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
-use crate::kube::recovery;
+use crate::live::recovery;
 use crate::operations::brokers::stuck_pods;
 
 impl Recovery<'_> {

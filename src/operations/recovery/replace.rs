@@ -17,10 +17,12 @@ use crate::engine::execution::Execution;
 use crate::engine::{Condition, Danger, Loss, Plan, Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::api::ApiError;
+use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
-use crate::kube::{kubectl, recovery};
+use crate::live::recovery;
 use crate::live::state::{ClusterState, PodState};
 use crate::operations::brokers::statefulset;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueType};
@@ -399,15 +401,12 @@ impl Task for RetainVolume {
         let patch = recovery::retain_volume(&run.plan.target, volume);
         let reply = run.run(patch.command())?;
 
-        let fate = if reply.success() {
-            format!("volume {volume} stays until you delete it")
-        } else if reply.stderr.contains("(Forbidden)") {
-            format!("you're not allowed to retain volume {volume}")
-        } else if reply.stderr.contains("(NotFound)") {
-            "its volume was already gone".to_owned()
-        } else {
+        let fate = match kubectl::errors(&reply)[..] {
+            [] => format!("volume {volume} stays until you delete it"),
+            [ApiError::Forbidden(_)] => format!("you're not allowed to retain volume {volume}"),
+            [ApiError::NotFound(_)] => "its volume was already gone".to_owned(),
             // A passing error must not cost the volume.
-            return Err(kubectl::from_output(&patch.command().name(), &reply).into());
+            _ => return Err(kubectl::from_output(&patch.command().name(), &reply).into()),
         };
         run.done_message = Some(format!("Deleted PVC {claim}; {fate}"));
         Ok(())

@@ -13,9 +13,10 @@ use crate::diagnosis::outage::evidence::broker_reading::BrokerReading;
 use crate::diagnosis::outage::evidence::probe_script::script;
 use crate::diagnosis::outage::evidence::read_brokers::{BrokerReadings, ReadRequest};
 use crate::engine::execution::{Execution, timed_out};
+use crate::engine::helper_pod::{self, HelperPod, Stage};
 use crate::engine::report::TaskOutput;
 use crate::engine::{Plan, Step, Task, Verb, helper_pods, wait};
-use crate::kube::helper_pod::{self, HelperPod, Stage};
+use crate::kube::api::Denier;
 use crate::kube::kubectl;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::kube::objects::{self, Event};
@@ -255,7 +256,9 @@ impl Task for ReadVolumes {
             // A policy that rejects helper pods may well admit the brokers. So may a quota that had
             // room for some of them.
             let reason = kubectl::from_output("kubectl create", &reply).message;
-            let is_full = reply.stderr.matches("exceeded quota").count() == self.helpers.len();
+            let errors = kubectl::errors(&reply);
+            let is_full = errors.len() == self.helpers.len()
+                && errors.iter().all(|error| error.is_denied_by(&Denier::FullQuota));
             Ok(vec![
                 Err(Unread { reason, absence: is_full.then_some(Absence::Blocked) });
                 self.helpers.len()

@@ -10,6 +10,7 @@ use crate::engine::report::TaskOutput as _;
 use crate::engine::{Danger, Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::api::{ApiError, Checked};
 use crate::kube::kubectl;
 use crate::kube::objects;
 use crate::kube::op::Op;
@@ -100,10 +101,24 @@ fn retain_existing(
         names.iter().map(|name| format!("persistentvolume/{name}")).collect();
 
     let read = context.tools.read(&kubectl::get(target, &objects));
-    let dry_run = context.tools.run(volumes::check_permission(target, &names).command())?;
-    if objects.iter().any(|name| read.is_forbidden(name)) || dry_run.stderr.contains("(Forbidden)")
-    {
+    if objects.iter().any(|name| read.is_forbidden(name)) {
         return Err(missing_permission(live.release()).into());
+    }
+
+    // Without the right to keep a volume, the restore would fail after stopping the brokers.
+    for name in objects.iter().filter(|name| !read.is_absent(name)) {
+        match context.tools.api(target).dry_run_patch(name, &serde_json::json!({})) {
+            Checked::Accepted(_) => {}
+            Checked::Unchecked(ApiError::Forbidden(_)) => {
+                return Err(missing_permission(live.release()).into());
+            }
+            Checked::Rejected(error) | Checked::Unchecked(error) => {
+                let failure = error.failure("kubectl patch --dry-run=server");
+                return Err(Failure { unchanged: true, ..failure }
+                    .hint(give_up_hint(live.release()))
+                    .into());
+            }
+        }
     }
 
     let mut existing = read.require()?;

@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
+use crate::engine::helper_pod::{self, HelperPod, container};
 use crate::engine::{Condition, Step, Task, Verb, helper_pods, wait};
-use crate::kube::helper_pod::{self, HelperPod, container};
+use crate::kube::api::Denier;
 use crate::kube::kubectl;
 use crate::kube::objects;
 use crate::kube::op::Op;
@@ -109,7 +110,7 @@ impl Task for TrialPod {
 
         // A quota error proves nothing, because the new brokers will get the old ones' share.
         let reply = run.run(helper_pods::apply(target, &pod).command())?;
-        if reply.stderr.contains("exceeded quota") {
+        if kubectl::errors(&reply).iter().any(|error| error.is_denied_by(&Denier::FullQuota)) {
             run.done_message =
                 Some("Skipped the trial pod, which would exceed the quota".to_owned());
             return Ok(());

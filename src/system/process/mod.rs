@@ -24,7 +24,7 @@ use crate::ui::spinner::Spinner;
 use capture::Capture;
 use child::Child;
 pub(crate) use private_dir::{PrivateDir, PrivateFile};
-pub use remote::{Remote, Retry, Submission};
+pub use remote::{Remote, Retry};
 pub(crate) use server::Server;
 pub use spawn::remove_from_env;
 use stdin::OpenInput;
@@ -161,14 +161,6 @@ impl CommandSpec {
     pub(crate) fn with_retry(mut self, retry: Retry) -> Self {
         if let Some(remote) = &mut self.remote {
             remote.retry = retry;
-        }
-        self
-    }
-
-    #[must_use]
-    pub(crate) fn through_proxy(mut self, submission: Submission) -> Self {
-        if let Some(remote) = &mut self.remote {
-            remote.submission = Some(submission);
         }
         self
     }

@@ -7,21 +7,6 @@ pub struct Remote {
     pub context: Option<String>,
     pub namespace: String,
     pub retry: Retry,
-    /// If set, the call goes through the connection's proxy, and its arguments are only for show.
-    pub submission: Option<Submission>,
-}
-
-/// What the API server is to do with each object in a call's input. Each has to name its API
-/// version, its kind and itself, even if it's only a patch.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Submission {
-    Create,
-    Replace,
-    Merge,
-    /// A server-side apply in Helm's name that changes nothing.
-    DryRunApply {
-        is_forced: bool,
-    },
 }
 
 /// Whether a call may be repeated after its reply was lost. Except for `Freely`, each attempt also

@@ -17,6 +17,7 @@ pub(crate) use write::{block, flow, quoted, scalar};
 mod aliases;
 mod ambiguous;
 mod positions;
+pub(crate) mod stream;
 #[cfg(test)]
 mod tests;
 mod write;

@@ -138,7 +138,7 @@ fn keeps_the_lock_file_of_a_running_schema_upgrade() {
 
 fn run_script(base: &Path) -> bool {
     let script =
-        mqctl::kube::recovery::remove_upgrade_lock(&base.display().to_string(), "rabbit@q-0");
+        mqctl::live::recovery::remove_upgrade_lock(&base.display().to_string(), "rabbit@q-0");
     Command::new("sh").args(["-c", &script]).status().unwrap().success()
 }
 

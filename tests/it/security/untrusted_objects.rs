@@ -122,7 +122,7 @@ fn a_member_of_a_broker_becomes_neither_a_flag_nor_code() {
 
 #[test]
 fn a_path_from_the_cluster_is_no_code_in_a_script() {
-    use mqctl::kube::recovery;
+    use mqctl::live::recovery;
 
     let dir = tempfile::tempdir().unwrap();
     let hostile = "}$(touch hostile)";

@@ -5,8 +5,8 @@ use super::owner::git;
 use super::pods::delete_stuck_pods;
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::Fix;
-use crate::kube::gitops::{NEVER_PRUNE, SyncKind, SyncObject};
 use crate::kube::objects::selector::Selector;
+use crate::live::gitops::{NEVER_PRUNE, SyncKind, SyncObject};
 use crate::text::{Command, mqctl};
 
 /// `what` is the instruction, such as "set `replicaCount: 3`".

@@ -2,7 +2,7 @@
 
 use crate::chart::ChartFamily;
 use crate::diagnosis::doctor::snapshot::Snapshot;
-use crate::kube::gitops::SyncObject;
+use crate::live::gitops::SyncObject;
 use crate::live::state::chart_source::ChartSource;
 
 /// Where changes to the release have to be made.

@@ -11,8 +11,8 @@ use serde_json::{Map, Value};
 use super::credential::Credential;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubeconfig::Kubeconfig;
+use crate::kube::kubectl::{command, stderr};
 use crate::kube::target::Target;
-use crate::kube::{errors, kubectl};
 use crate::system::process::{CommandOutput, CommandRunner};
 
 /// How many seconds before its expiry a token is renewed. kubectl won't do it until the last ten.
@@ -39,7 +39,7 @@ impl AuthProvider {
         };
 
         // Any request makes kubectl refresh the token first, even one that then fails.
-        let request = kubectl::call_without_namespace(&self.target, &["get", "--raw", "/version"]);
+        let request = command::call_without_namespace(&self.target, &["get", "--raw", "/version"]);
         let reply = runner.off_the_record().run(&request).map_err(Failure::from_error)?;
 
         match self.saved(runner)? {
@@ -65,7 +65,7 @@ impl AuthProvider {
 /// If a provider has been removed from kubectl, the last line is only a link.
 fn reason(reply: &CommandOutput) -> String {
     let headline = reply.stderr.lines().find_map(|line| line.strip_prefix("error: "));
-    headline.map_or_else(|| errors::last_error_line(reply), str::to_owned)
+    headline.map_or_else(|| stderr::last_error_line(reply), str::to_owned)
 }
 
 fn credential_of(user: &Value) -> Option<Credential> {

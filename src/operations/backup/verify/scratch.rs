@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::kube::helper_pod::{self, HelperPod};
+use crate::engine::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;

@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::{Execution, timed_out};
+use crate::engine::helper_pod::Stage;
 use crate::engine::report::TaskOutput as _;
 use crate::engine::{Action, Task, wait};
-use crate::kube::helper_pod::Stage;
 use crate::kube::kubectl;
 use crate::kube::objects::pod::Pod;
 use crate::kube::op::Op;

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use super::is_frozen_copy;
 use crate::helm::manifest_diff::RESOURCE_POLICY;
 use crate::kube::objects::{self, Kind, ObjectName, SecretObject};
-use crate::kube::owner::MANAGED_BY;
+use crate::kube::target::MANAGED_BY;
 use crate::kube::target::Target;
 use crate::live::credentials::chart_secrets::is_from_chart;
 

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::Switch;
 use crate::context::Context;
+use crate::kube::api::ApiError;
 use crate::kube::kubectl;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::disruption_budget::DisruptionBudget;
@@ -15,7 +16,7 @@ use crate::kube::objects::network_policy::Port;
 use crate::kube::objects::selector::Selector;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, Metadata};
-use crate::kube::read::{Objects, Reason};
+use crate::kube::read::Objects;
 use crate::operations::deploy::omission::Omission;
 use crate::text::printable::one_line;
 
@@ -59,7 +60,7 @@ pub(crate) fn find(context: &Context, switch: &Switch<'_>) -> Result<Vec<Omissio
 }
 
 fn unchecked(listed: &Objects) -> Vec<Omission> {
-    let unread = listed.unknown().filter(|(_, reason)| !matches!(reason, Reason::NoSuchKind(_)));
+    let unread = listed.unknown().filter(|(_, reason)| !matches!(reason, ApiError::NoSuchKind(_)));
     let omissions = unread.filter_map(|(subject, _)| {
         let (list, kind) = LISTS.into_iter().find(|(list, _)| *list == subject)?;
         let text = format!("not checked: whether a {kind} is affected (cannot list `{list}`)");

@@ -166,11 +166,11 @@ fn reports_a_policy_that_an_edit_adds() {
 
 #[test]
 fn an_unreadable_list_is_reported_unless_its_kind_does_not_exist() {
-    let breaking = |reason: Reason| {
+    let breaking = |reason: ApiError| {
         let reads = LISTS.map(|(list, _)| (list.to_owned(), Read::Unknown(reason.clone())));
         unchecked(&Objects(reads.into())).iter().map(Omission::needs_review).collect::<Vec<_>>()
     };
 
-    assert_eq!(breaking(Reason::Forbidden(String::new())), [true, true, false, false, false]);
-    assert!(breaking(Reason::NoSuchKind(String::new())).is_empty());
+    assert_eq!(breaking(ApiError::Forbidden(String::new())), [true, true, false, false, false]);
+    assert!(breaking(ApiError::NoSuchKind(String::new())).is_empty());
 }

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::{Execution, timed_out};
+use crate::engine::helper_pod::{self, HelperPod, Stage};
 use crate::engine::{helper_pods, wait};
 use crate::error::{ErrorKind, Failure};
-use crate::kube::helper_pod::{self, HelperPod, Stage};
 use crate::kube::kubectl;
 use crate::kube::objects::pod::ContainerStatus;
 use crate::kube::objects::stateful_set::StatefulSet;

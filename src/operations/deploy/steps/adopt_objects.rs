@@ -13,10 +13,10 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm::manifest_diff::ManifestDiff;
 use crate::helm::privileges;
 use crate::helm::record;
-use crate::kube::gitops::{self, GitSync, SyncState};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::kube::target::Target;
+use crate::live::gitops::{self, GitSync, SyncState};
 use crate::live::ownership::{self, ConflictingObject, Conflicts, Owner};
 use crate::live::refusals;
 use crate::live::state::{ClusterState, helm_records};
@@ -96,6 +96,7 @@ pub(crate) fn plan(
 
     Plan {
         summary: "Adopt existing objects before planning the change".to_owned(),
+        warnings: conflicts.validation.warnings(),
         ..Plan::new(command_name, release, state, vec![step])
     }
 }

@@ -2,8 +2,6 @@
 //! orphans its pods, and Helm recreates it with the change. The new StatefulSet adopts the existing
 //! pods and volume claims.
 
-use zeroize::Zeroizing;
-
 use crate::diagnosis::forecast::data_in_pods::DataInPods;
 use crate::diagnosis::forecast::drift;
 use crate::engine::{Step, Verb};
@@ -11,7 +9,10 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::{FieldChange, ManifestDiff};
+use crate::kube::api::{ApiError, Checked, Denier};
 use crate::kube::kubectl;
+use crate::kube::objects::Kind;
+use crate::kube::tools::Tools;
 use crate::live::preview::UpgradePreview;
 use crate::live::refusals::refusal;
 use crate::live::state::VolumeClaim;
@@ -21,7 +22,7 @@ use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::request::ChangeRequest;
 use crate::operations::pending_release::was_recreating;
 use crate::profile::Release;
-use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::parallel;
 use crate::text::mqctl;
 use crate::text::plurals;
 
@@ -182,26 +183,29 @@ fn enlarge_claims(change: &ReleaseChange<'_>) -> Option<Step> {
     let object = plurals::count(claims.len(), "volume");
     let detail = format!("{old_size} -> {size}: {list}; clients are not affected");
     let step = Step::changes(Verb::EXPAND, object, detail)
-        .run(kubectl::resize_claims(&change.release.target, &names, size, false))
+        .run(kubectl::resize_claims(&change.release.target, &names, size))
         .done(format!("Requested {size} for {list}"));
     Some(step)
 }
 
-/// The command that asks the API server whether the volumes may grow. Only the API server can check
-/// the StorageClass and the quota.
-pub(crate) fn dry_run_resize(
+/// The API server's error if the volumes have to grow but cannot. Only it can check the StorageClass
+/// and the quota. The StatefulSet is deleted for this, so an unchecked claim counts too.
+pub(crate) fn fetch_resize_error(
+    tools: &Tools,
     request: &ChangeRequest<'_>,
     changes: &ManifestDiff,
-) -> Option<CommandSpec> {
+) -> Option<ApiError> {
     ImmutableField::Size.find_in(changes)?;
-    let claims = too_small_claims(request);
-    if claims.is_empty() {
-        return None;
-    }
+    let patch = kubectl::resize_patch(request.release.profile.storage.size.as_str());
 
-    let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
-    let size = request.release.profile.storage.size.as_str();
-    Some(kubectl::resize_claims(&request.release.target, &names, size, true).command().clone())
+    let results = parallel::map(&too_small_claims(request), usize::MAX, |claim| {
+        let claim = Kind::PersistentVolumeClaim.named(&claim.metadata.name);
+        tools.api(&request.release.target).dry_run_patch(&claim.to_string(), &patch)
+    });
+    results.into_iter().find_map(|checked| match checked {
+        Checked::Accepted(_) => None,
+        Checked::Rejected(error) | Checked::Unchecked(error) => Some(error),
+    })
 }
 
 fn too_small_claims<'a>(request: &ChangeRequest<'a>) -> Vec<&'a VolumeClaim> {
@@ -274,9 +278,9 @@ fn other_volumes(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<F
 }
 
 fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let reason = change.next.cannot_grow.as_ref()?;
+    let error = change.next.cannot_grow.as_ref()?;
 
-    if reason.contains("must support resize") {
+    if error.is_denied_by(&Denier::FixedSize) {
         let claim = *too_small_claims(change).first()?;
         let message = format!(
             "`storage.size`: cannot expand `{}`: its StorageClass `{}` does not set \
@@ -296,13 +300,7 @@ fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
     }
 
     // Any other reason, such as a quota, is reported like a failed call.
-    let output = CommandOutput {
-        code: Some(1),
-        stdout: Zeroizing::default(),
-        stderr: reason.clone(),
-        timed_out: false,
-    };
-    let failure = kubectl::from_output("kubectl patch persistentvolumeclaim", &output);
+    let failure = error.failure("kubectl patch persistentvolumeclaim");
     Some(Failure { unchanged: true, ..failure })
 }
 

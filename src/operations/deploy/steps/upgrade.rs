@@ -3,8 +3,8 @@
 
 use super::{distribution, reconfigure};
 use crate::engine::{Step, Verb};
+use crate::kube::api::FieldConflict;
 use crate::kube::kubectl;
-use crate::live::preview::FieldConflict;
 use crate::live::state::ClusterState;
 use crate::operations::definitions::backup::{backup_step, precautionary_step};
 use crate::operations::deploy::release_change::ReleaseChange;

@@ -117,9 +117,10 @@ impl Task for WriteUsers {
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let target = &run.plan.target;
         let reply = run.run(&self.0.on(target, &target.first_pod()))?;
-        let report = self.0.read(&reply).map_err(|reason| {
-            Failure::new(kubectl::kind_of(&reply.stderr), reason).hint(CONTINUE)
-        })?;
+        let report = self
+            .0
+            .read(&reply)
+            .map_err(|reason| Failure::new(kubectl::kind_of(&reply), reason).hint(CONTINUE))?;
 
         match report.problem {
             None => Ok(()),

@@ -6,8 +6,9 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::isolation;
+use crate::engine::helper_pod;
+use crate::kube::objects;
 use crate::kube::target::Target;
-use crate::kube::{helper_pod, objects};
 use crate::profile::Release;
 use crate::rabbitmq::plugins;
 

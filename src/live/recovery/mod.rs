@@ -3,10 +3,10 @@
 
 use serde_json::{Value, json};
 
-use super::kubectl::{self, call, exec, patching};
-use super::objects::Kind;
-use super::op::{Effect, Op};
-use super::target::Target;
+use crate::kube::kubectl::{self, call, exec, patching};
+use crate::kube::objects::Kind;
+use crate::kube::op::{Effect, Op};
+use crate::kube::target::Target;
 use crate::system::process::StdinPart;
 use crate::text::shell;
 

@@ -8,12 +8,13 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use super::kubectl;
-use super::objects::{Metadata, annotation};
-use super::op::Op;
-use super::target::{INSTANCE, Target};
+use crate::kube::api::Checked;
+use crate::kube::kubectl;
+use crate::kube::objects::{Metadata, annotation};
+use crate::kube::op::Op;
+use crate::kube::target::{INSTANCE, Target};
+use crate::kube::tools::Tools;
 use crate::system::dns_names::is_dns_name;
-use crate::system::process::CommandSpec;
 use crate::text::Command;
 
 const TRACKING_ID: &str = "argocd.argoproj.io/tracking-id";
@@ -101,22 +102,23 @@ impl SyncObject {
     }
 
     pub fn set_suspended(&self, target: &Target, is_suspended: bool) -> Op {
-        Op::unchecked(self.call(target, is_suspended, &[]))
-    }
-
-    /// Succeeds if the user is allowed to suspend and resume it.
-    pub fn try_suspension(&self, target: &Target) -> CommandSpec {
-        self.call(target, true, &["--dry-run=server"])
-    }
-
-    /// Uses our own field manager, because a Kustomization that created this object would remove
-    /// fields owned by `kubectl`.
-    fn call(&self, target: &Target, is_suspended: bool, flags: &[&str]) -> CommandSpec {
         let (subject, patch) = (self.subject(), self.patch(is_suspended, Some(target)));
+
+        // A Kustomization that created this object would remove fields owned by `kubectl`.
         let args =
             ["patch", &subject, "--field-manager", "mqctl", "--type", "merge", "--patch", &patch];
-        let target = Target { namespace: self.namespace.clone(), ..target.clone() };
-        kubectl::call(&target, &[&args, flags].concat())
+        Op::unchecked(kubectl::call(&self.home(target), &args))
+    }
+
+    /// Whether the API server lets the user suspend and resume it.
+    pub(crate) fn can_suspend(&self, tools: &Tools, target: &Target) -> bool {
+        let patch = self.patch(true, Some(target)).parse().unwrap_or_default();
+        let checked = tools.api(&self.home(target)).dry_run_patch(&self.subject(), &patch);
+        matches!(checked, Checked::Accepted(_))
+    }
+
+    fn home(&self, target: &Target) -> Target {
+        Target { namespace: self.namespace.clone(), ..target.clone() }
     }
 
     /// The command that suspends or resumes it by hand. It names no kube context, because it may be

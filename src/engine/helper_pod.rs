@@ -5,19 +5,19 @@
 
 use serde_json::{Map, Value, json};
 
-use super::gitops::is_tracking_key;
-use super::kubectl;
-use super::kubectl::VOLUME_READER_LABEL;
-use super::objects::pod::PodStatus;
-use super::objects::selector::Selector;
-use super::objects::{self, Kind, Metadata};
-use super::op::Op;
-use super::owner::MANAGED_BY;
-use super::target::{INSTANCE, Target};
+use crate::kube::kubectl;
+use crate::kube::kubectl::VOLUME_READER_LABEL;
+use crate::kube::objects::pod::PodStatus;
+use crate::kube::objects::selector::Selector;
+use crate::kube::objects::{self, Kind, Metadata};
+use crate::kube::op::Op;
+use crate::kube::target::MANAGED_BY;
+use crate::kube::target::{INSTANCE, Target};
+use crate::live::gitops::is_tracking_key;
 use crate::system::process::StdinPart;
 use crate::system::units::parse_thousandths;
 
-pub(crate) const CONTAINER: &str = "reader";
+pub(crate) const CONTAINER: &str = kubectl::HELPER_CONTAINER;
 /// The name prefix of additional containers that only test whether an image can be pulled.
 pub(crate) const IMAGE_CONTAINER: &str = "image-";
 

@@ -2,27 +2,28 @@
 //! anything; their comments describe what the command does.
 
 use std::fmt::Display;
-use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::annotations::{BOOTED_TAG, PROFILE};
-use super::objects::{Kind, ObjectName};
-use super::op::Op;
-use super::owner::MANAGED_BY;
+use super::annotations::BOOTED_TAG;
+use super::objects::{Kind, ObjectName, subject_of};
+use super::op::{Effect, Op};
 use super::read::Query;
-use super::target::{INSTANCE, Target};
-use crate::kube::connection::subject_of;
-use crate::kube::op::Effect;
-use crate::system::process::{CommandOutput, CommandSpec, Program, Retry, StdinPart, Submission};
+use super::target::{INSTANCE, MANAGED_BY, Target};
+use crate::system::process::{CommandOutput, CommandSpec, Retry, StdinPart};
 
-pub use super::errors::{container_error, from_error_line, from_output, kind_of, last_error_line};
-pub(crate) use super::errors::{
-    error_lines, forbidden, missing_permission, require_exec, strip_error_prefix,
-};
-pub use super::permissions::Permission;
+pub(crate) use super::cause::{error_lines, missing_permission};
 pub use super::version::{VersionInfo, Versions, version, versions};
+pub(crate) use command::{call, call_without_namespace};
+pub use stderr::{container_error, from_output, kind_of, last_error_line};
+pub(crate) use stderr::{errors, is_node_unreachable, is_pod_restarting, require_exec};
+
+pub(super) mod command;
+pub(super) mod stderr;
+
+/// The only container of a helper pod.
+pub const HELPER_CONTAINER: &str = "reader";
 
 /// The label on helper pods that read or write volumes. It differs from the brokers' labels so that
 /// Services never route clients to these pods.
@@ -34,42 +35,6 @@ const STOPPING: &str = "mqctl/stopping";
 /// Takes over a manifest's fields from other field managers. Client-side apply would copy a whole
 /// Secret into an annotation.
 const FORCED_APPLY: [&str; 3] = ["apply", "--server-side", "--force-conflicts"];
-
-/// Builds a command for the release's namespace. `args` starts with the subcommand.
-pub(crate) fn call(target: &Target, args: &[&str]) -> CommandSpec {
-    call_with_flags(target, &["--namespace", &target.namespace], args)
-}
-
-pub(crate) fn call_without_namespace(target: &Target, args: &[&str]) -> CommandSpec {
-    call_with_flags(target, &[], args)
-}
-
-fn call_with_flags(target: &Target, global_flags: &[&str], args: &[&str]) -> CommandSpec {
-    let mut words = target.cluster_flags("--context");
-    words.extend(global_flags.iter().chain(args).map(|&word| word.to_owned()));
-
-    let subcommand = args.first().map(|&word| word.to_owned());
-    let retry = match args {
-        ["logs" | "version" | "wait", ..] => Retry::Freely,
-        _ if args.iter().any(|arg| arg.starts_with("--dry-run")) => Retry::Freely,
-        ["create" | "replace", ..] => Retry::UnlessStored,
-        ["annotate" | "apply" | "exec" | "label" | "patch" | "scale", ..] => Retry::Idempotent,
-        _ => Retry::UnlessSent,
-    };
-    let remote = Some(target.remote(retry));
-    CommandSpec { subcommand, remote, ..CommandSpec::new(Program::Kubectl, words) }
-}
-
-/// Forwards the requests on this socket to the API server, as the user.
-pub(super) fn proxy(target: &Target, socket: &Path) -> CommandSpec {
-    call_without_namespace(target, &["proxy", "--unix-socket", &socket.to_string_lossy()])
-}
-
-/// Prints the merged kubeconfig with its credentials, and logs the name of each file.
-pub(super) fn view_config(target: &Target, flags: &[&str]) -> CommandSpec {
-    let args = [&["config", "view", "--output", "json", "--v", "6"], flags, &["--raw"]].concat();
-    CommandSpec { remote: None, ..call_without_namespace(target, &args) }
-}
 
 // Reading objects
 
@@ -144,20 +109,6 @@ pub(crate) fn create_any(target: &Target, manifest: Vec<StdinPart>) -> CommandSp
         .with_stdin(manifest)
 }
 
-/// Creates the Lease or the journal.
-pub(crate) fn create_record(target: &Target, manifest: &Value) -> CommandSpec {
-    create_any(target, vec![StdinPart::Text(manifest.to_string())])
-        .through_proxy(Submission::Create)
-}
-
-/// Replaces the Lease or the journal. Fails unless the object still has the `resourceVersion` in
-/// the manifest.
-pub(crate) fn replace(target: &Target, manifest: &Value) -> CommandSpec {
-    call(target, &["replace", "--validate=false", "--filename", "-", "--output", "json"])
-        .with_stdin(vec![StdinPart::Text(manifest.to_string())])
-        .through_proxy(Submission::Replace)
-}
-
 /// Creates or updates mqctl's own objects with server-side apply. The manifest may contain secrets,
 /// so it's passed on stdin. This also overwrites fields set by `create` or another program, so
 /// `objects` must list everything in the manifest.
@@ -181,7 +132,7 @@ pub fn namespace(target: &Target) -> Value {
 
 /// Applies a manifest as the given field manager. This is no substitute for a patch: kubectl
 /// removes any field that a client-side `kubectl apply` has set and the manifest omits.
-pub(super) fn apply_as(manager: &str, target: &Target, manifest: Vec<StdinPart>) -> CommandSpec {
+pub(crate) fn apply_as(manager: &str, target: &Target, manifest: Vec<StdinPart>) -> CommandSpec {
     let flags = ["--field-manager", manager, "--filename", "-", "--output", "name"];
     call(target, &[&FORCED_APPLY[..], &flags].concat()).with_stdin(manifest)
 }
@@ -195,35 +146,6 @@ pub fn reclaim_fields(manager: &str, target: &Target, manifest: String) -> Op {
     let args = [&FORCED_APPLY[..], &["--field-manager", manager, "--filename", "-"]].concat();
     let apply = call(target, &args).with_stdin(vec![StdinPart::Text(manifest)]);
     Op::on_objects(apply, &["create", "patch"], &kinds)
-}
-
-/// Checks whether the API server would accept these objects from Helm, without changing anything.
-///
-/// The API server stops at the first kind of problem: field manager conflicts (unless `forced` is
-/// set), then invalid fields.
-pub fn dry_run_apply(target: &Target, objects: Vec<StdinPart>, forced: bool) -> CommandSpec {
-    let force = format!("--force-conflicts={forced}");
-    let mut args = vec!["apply", "--server-side", "--dry-run=server", &force];
-    args.extend(["--field-manager", "helm", "--filename", "-"]);
-    let dry_run = call(target, &args).with_stdin(objects);
-
-    // Only a RabbitmqCluster needs kubectl's own validation, which downloads every schema.
-    if target.has_operator {
-        return dry_run;
-    }
-    dry_run.through_proxy(Submission::DryRunApply { is_forced: forced })
-}
-
-/// Checks whether the API server would admit a new object, without creating it.
-pub(crate) fn dry_run_create(target: &Target, object: Vec<StdinPart>) -> CommandSpec {
-    call(target, &["create", "--dry-run=server", "--validate=false", "--filename", "-"])
-        .with_stdin(object)
-}
-
-/// Prints each object that the API server would accept as a replacement, without changing anything.
-pub fn dry_run_replace(target: &Target, objects: &str, format: &str) -> CommandSpec {
-    call(target, &["replace", "--dry-run=server", "--filename", "-", "--output", format])
-        .with_stdin(vec![StdinPart::Text(objects.to_owned())])
 }
 
 /// Applies a merge patch to an object's metadata in Helm's name, which restarts nothing.
@@ -249,15 +171,13 @@ pub(crate) fn patch_service(target: &Target, service: &str, patch: &Value) -> Op
     patching(Kind::Service, call(target, &args))
 }
 
-/// Requests larger volumes. With `dry_run`, the API server only checks whether they can be
-/// expanded.
-pub fn resize_claims(target: &Target, claims: &[&str], size: &str, dry_run: bool) -> Op {
-    let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}}).to_string();
-    let mut flags = vec!["--patch", &patch];
-    if dry_run {
-        flags.push("--dry-run=server");
-    }
-    patch_claims(target, claims, &flags)
+/// Requests larger volumes.
+pub fn resize_claims(target: &Target, claims: &[&str], size: &str) -> Op {
+    patch_claims(target, claims, &["--patch", &resize_patch(size).to_string()])
+}
+
+pub(crate) fn resize_patch(size: &str) -> Value {
+    json!({"spec": {"resources": {"requests": {"storage": size}}}})
 }
 
 pub(super) fn patch_claims(target: &Target, claims: &[&str], flags: &[&str]) -> Op {
@@ -293,7 +213,7 @@ fn patching_secret(target: &Target, secret: &str, command: CommandSpec) -> Op {
 }
 
 /// Wraps a `kubectl patch`, `annotate` or `label` command. All three require the same permission.
-pub(super) fn patching(kind: Kind, command: CommandSpec) -> Op {
+pub(crate) fn patching(kind: Kind, command: CommandSpec) -> Op {
     Op::on_objects(command, &["patch"], &[kind])
 }
 
@@ -341,17 +261,6 @@ pub(crate) fn annotate_claims(target: &Target, claims: &[&str], annotations: &[&
 /// Records on mqctl's Secret which image tag has booted on the volumes.
 pub fn record_boot(target: &Target, secret: &str, tag: &str) -> Op {
     annotate_secret(target, secret, BOOTED_TAG, tag)
-}
-
-/// Updates the encoded copy of the profile on mqctl's Secret.
-pub(crate) fn record_profile(target: &Target, secret: &str, profile: &str) -> Op {
-    let metadata = json!({"name": secret, "annotations": {PROFILE: profile}});
-    let patch = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata});
-
-    let command = call(target, &patch_secret_args(secret))
-        .with_stdin(vec![StdinPart::Text(patch.to_string())])
-        .through_proxy(Submission::Merge);
-    patching_secret(target, secret, command)
 }
 
 /// `edit` is `KEY=VALUE`, or `KEY-` to remove it. mqctl can't review the permissions for an
@@ -495,8 +404,7 @@ pub(crate) fn log_errors(output: &str) -> impl Iterator<Item = &str> {
 /// `[pod/NAME/reader]` and a space.
 pub fn reader_logs(target: &Target) -> CommandSpec {
     let selector = format!("{VOLUME_READER_LABEL}={}", target.release);
-    let mut args =
-        vec!["logs", "--selector", &selector, "--container", super::helper_pod::CONTAINER];
+    let mut args = vec!["logs", "--selector", &selector, "--container", HELPER_CONTAINER];
     args.extend(["--prefix", "--ignore-errors", "--tail", "-1"]);
     call(target, &args)
 }

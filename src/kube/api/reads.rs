@@ -1,16 +1,17 @@
-//! The requests that go through the connection's proxy instead of starting a process.
+//! Reads objects, lists and logs, and asks the API server about itself and the user.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::Tools;
-use crate::error::Failure;
-use crate::kube::connection::{Connection, MAX_REQUESTS, segment};
-use crate::kube::read::{Objects, Query, Read, Reason};
+use super::MAX_REQUESTS;
+use super::error::ApiError;
+use crate::kube::connection::{Connection, segment};
+use crate::kube::read::{Objects, Query, Read};
 use crate::kube::target::Target;
-use crate::kube::{errors, kubectl};
+use crate::kube::tools::Tools;
+use crate::kube::{cause, kubectl};
 use crate::system::clock::Stopwatch;
 use crate::system::http::Request;
 use crate::system::parallel;
@@ -70,7 +71,10 @@ impl Tools {
 
     /// Reads a list that may have thousands of objects, keeping only the fields of `T`. The query
     /// must be for a single kind.
-    pub(crate) fn read_large<T: DeserializeOwned>(&self, query: &Query) -> Result<Vec<T>, Reason> {
+    pub(crate) fn read_large<T: DeserializeOwned>(
+        &self,
+        query: &Query,
+    ) -> Result<Vec<T>, ApiError> {
         self.finish_list(self.begin_list(query.clone())?, |_| true)
     }
 
@@ -80,18 +84,18 @@ impl Tools {
         &self,
         target: &Target,
         kind: &str,
-    ) -> (Option<Listing<T>>, Option<Reason>) {
+    ) -> (Option<Listing<T>>, Option<ApiError>) {
         let query = kubectl::list_all(target, kind);
         match self.begin_list(query.clone().in_namespace(None)) {
             Ok(listing) => (Some(listing), None),
-            Err(reason) => match self.begin_list(query) {
-                Ok(listing) => (Some(listing), Some(reason)),
-                Err(reason) => (None, Some(reason)),
+            Err(error) => match self.begin_list(query) {
+                Ok(listing) => (Some(listing), Some(error)),
+                Err(error) => (None, Some(error)),
             },
         }
     }
 
-    fn begin_list<T: DeserializeOwned>(&self, query: Query) -> Result<Listing<T>, Reason> {
+    fn begin_list<T: DeserializeOwned>(&self, query: Query) -> Result<Listing<T>, ApiError> {
         Ok(Listing { page: self.read_page(&query, "")?, query })
     }
 
@@ -100,7 +104,7 @@ impl Tools {
         &self,
         Listing { query, mut page }: Listing<T>,
         is_wanted: impl Fn(&T) -> bool,
-    ) -> Result<Vec<T>, Reason> {
+    ) -> Result<Vec<T>, ApiError> {
         let mut wanted = Vec::new();
         loop {
             wanted.extend(page.items.into_iter().filter(&is_wanted));
@@ -115,10 +119,10 @@ impl Tools {
         &self,
         query: &Query,
         token: &str,
-    ) -> Result<List<T>, Reason> {
+    ) -> Result<List<T>, ApiError> {
         let started = Stopwatch::start();
         let page = self.connected(&query.target, |connection| {
-            let path = connection.resource(&query.subjects[0])?.path(query, None)?;
+            let path = connection.endpoint(&query.subjects[0])?.path(query, None)?;
             let separator = if path.contains('?') { '&' } else { '?' };
             let token = utf8_percent_encode(token, NON_ALPHANUMERIC);
             list(connection, format!("{path}{separator}limit={PAGE_SIZE}&continue={token}"))
@@ -139,7 +143,7 @@ impl Tools {
         let started = Stopwatch::start();
         let (container, lines) = (&target.container, lines.to_string());
         let log = self.connected(target, |connection| {
-            let pod = connection.resource("pod")?.path_in(Some(&target.namespace), Some(pod))?;
+            let pod = connection.endpoint("pod")?.path_in(Some(&target.namespace), Some(pod))?;
             let container = segment(container)?;
             let previous = if is_previous { "&previous=true" } else { "" };
             let request = Request::get(format!(
@@ -159,8 +163,8 @@ impl Tools {
     }
 
     /// The kinds in an API version such as `policy/v1beta1`. Empty if the cluster doesn't serve it.
-    pub(crate) fn served_kinds(&self, target: &Target, api: &str) -> Result<Vec<String>, Reason> {
-        let resources = self.connected(target, |connection| connection.resources_in(api))?;
+    pub(crate) fn served_kinds(&self, target: &Target, api: &str) -> Result<Vec<String>, ApiError> {
+        let resources = self.connected(target, |connection| connection.endpoints_in(api))?;
         Ok(resources.into_iter().map(|resource| resource.kind).collect())
     }
 
@@ -199,47 +203,34 @@ impl Tools {
         self.trace(command, reads.iter().all(|read| matches!(read, Read::Found(_))), started);
         reads
     }
-
-    fn connected<T>(
-        &self,
-        target: &Target,
-        read: impl FnOnce(&Connection) -> Result<T, Reason>,
-    ) -> Result<T, Reason> {
-        let connection = self.connection(target.context.as_deref());
-        read(&*connection.map_err(|error| Reason::Failed(Failure::from_error(error)))?)
-    }
-
-    fn trace(&self, command: &CommandSpec, has_succeeded: bool, started: Stopwatch) {
-        self.local.trace(command, Some(i32::from(!has_succeeded)), started.elapsed());
-    }
 }
 
 fn read_subject(
     connection: &Connection,
     query: &Query,
     subject: &str,
-) -> Result<Read<Vec<Value>>, Reason> {
+) -> Result<Read<Vec<Value>>, ApiError> {
     let (kind, name) =
         subject.split_once('/').map_or((subject, None), |(kind, name)| (kind, Some(name)));
-    let resource = connection.resource(kind)?;
-    let path = resource.path(query, name)?;
+    let endpoint = connection.endpoint(kind)?;
+    let path = endpoint.path(query, name)?;
 
     let mut objects: Vec<serde_json::Map<String, Value>> = match name {
         None => list(connection, path)?.items,
         Some(_) => match connection.request(&Request::get(path)) {
             Read::Found(object) => vec![object],
             Read::Absent => return Ok(Read::Absent),
-            Read::Unknown(reason) => return Err(reason),
+            Read::Unknown(error) => return Err(error),
         },
     };
 
     for object in &mut objects {
         // The items of a list don't say what they are.
         if !object.contains_key("kind") {
-            object.insert("kind".to_owned(), resource.kind.as_str().into());
-            object.insert("apiVersion".to_owned(), resource.api_version.as_str().into());
+            object.insert("kind".to_owned(), endpoint.kind.as_str().into());
+            object.insert("apiVersion".to_owned(), endpoint.api_version.as_str().into());
         }
-        if !WITH_MANAGERS.contains(&resource.kind.as_str())
+        if !WITH_MANAGERS.contains(&endpoint.kind.as_str())
             && let Some(Value::Object(metadata)) = object.get_mut("metadata")
         {
             metadata.remove("managedFields");
@@ -248,11 +239,13 @@ fn read_subject(
     Ok(Read::Found(objects.into_iter().map(Value::Object).collect()))
 }
 
-fn list<T: DeserializeOwned>(connection: &Connection, path: String) -> Result<List<T>, Reason> {
+fn list<T: DeserializeOwned>(connection: &Connection, path: String) -> Result<List<T>, ApiError> {
     match connection.request::<List<T>>(&Request::get(path)) {
         Read::Found(list) => Ok(list),
         // Even in a namespace that doesn't exist, the API server returns an empty list.
-        Read::Absent => Err(Reason::Failed(errors::unreachable("the response wasn't a list"))),
-        Read::Unknown(reason) => Err(reason),
+        Read::Absent => {
+            Err(ApiError::Unavailable(cause::unreachable("the response wasn't a list")))
+        }
+        Read::Unknown(error) => Err(error),
     }
 }
