@@ -5,7 +5,8 @@ use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
-use super::{into_text, spawn};
+use super::output::into_text;
+use super::spawn;
 use crate::system::parallel::lock;
 
 /// A child's stdout or stderr. Reaching the limit closes the pipe, which terminates the child.

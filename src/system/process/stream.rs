@@ -10,7 +10,8 @@ use zeroize::Zeroizing;
 
 use super::capture::Capture;
 use super::child::Child;
-use super::{CommandOutput, CommandRunner, CommandSpec, MAX_ERROR_OUTPUT, require_started, spawn};
+use super::runner::require_started;
+use super::{CommandOutput, CommandRunner, CommandSpec, MAX_ERROR_OUTPUT, spawn};
 use crate::system::parallel;
 use crate::system::secret::SecretStore;
 use crate::ui::output;

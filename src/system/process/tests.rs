@@ -1,4 +1,5 @@
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
 use crate::system::secret::{Secret, SecretKind};
@@ -15,6 +16,17 @@ fn fills_placeholders_only_on_stdin() {
         .with_stdin(vec![StdinPart::Text("p=".into()), StdinPart::Secret(SecretKind::Password)]);
     assert_eq!(*tools().run_with_secrets(&call, &secrets).unwrap().stdout, "p=Y2FuYXJ5");
     assert_eq!(format!("{} < {}", call, call.stdin), "cat < p=(password)");
+}
+
+#[test]
+fn removes_hidden_variables_from_the_environment() {
+    let has_path = |call: &CommandSpec| {
+        tools().run(call).unwrap().stdout.lines().any(|line| line.starts_with("PATH="))
+    };
+    let call = CommandSpec::new(Program::Named("/usr/bin/env".into()), Vec::<String>::new());
+
+    assert!(has_path(&call));
+    assert!(!has_path(&CommandSpec { hidden_variables: vec!["PATH".into()], ..call }));
 }
 
 #[test]

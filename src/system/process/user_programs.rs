@@ -12,8 +12,9 @@ use zeroize::Zeroizing;
 use super::capture::Capture;
 use super::child::Child;
 use super::filtered::Filters;
+use super::output::into_text;
 use super::stdin::OpenInput;
-use super::{CommandOutput, CommandRunner, CommandSpec, SIGINT, WAIT_SLICE, into_text, spawn};
+use super::{CommandOutput, CommandRunner, CommandSpec, SIGINT, WAIT_SLICE, spawn};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::system::clock::Stopwatch;
@@ -93,7 +94,8 @@ impl CommandRunner {
         may_prompt: bool,
     ) -> Result<CommandOutput> {
         // Like kubectl, search our own PATH even if `variables` has another.
-        let mut expression = spawn::command(self.require_command(call.program.name())?, &call.args);
+        let program = self.require_command(call.program.name())?;
+        let mut expression = call.hide_variables(spawn::command(program, &call.args));
         for (name, value) in variables {
             expression = expression.env(name, value);
         }
