@@ -64,8 +64,7 @@ def main() -> None:
         # Policies and quotas take a moment to apply.
         time.sleep(5)
         recorded = {
-            name: {"status": over_http(case), "kubectl": with_kubectl(case)}
-            for name, case in setup["cases"].items()
+            name: {"status": over_http(case), "kubectl": with_kubectl(case)} for name, case in setup["cases"].items()
         }
     finally:
         kubectl("delete", "--wait=false", "-f", "-", body=surroundings)

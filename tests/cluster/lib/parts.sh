@@ -16,8 +16,8 @@ fi
 if [ "${MQCTL_E2E_MINIMAL:-}" != 1 ] && command -v go >/dev/null; then TEST_TOOLS+=(operator); fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
 # Tests pass these to `prepare` as needed.
-ON_DEMAND=(argo-cd backup-stores book-tools cargo-deny chart-images client-image erlang flux prometheus rabbitmq-steps rabbitmq-uutils
-  runners sops vm)
+ON_DEMAND=(argo-cd backup-stores book-tools cargo-deny chart-images client-image erlang flux prometheus python-tools rabbitmq-steps
+  rabbitmq-uutils runners sops vm)
 declare -A KEYS=()
 
 part_files() { # PART : its input files and directories, in addition to parts/PART
@@ -25,7 +25,7 @@ part_files() { # PART : its input files and directories, in addition to parts/PA
     debian | erlang | prometheus | shellcheck | vm) echo lib/debian-packages.sh ;;
     kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh lib/conda-packages.sh" ;;
     helm3 | helm4) echo lib/go-build.sh lib/conda-packages.sh ;;
-    argo-cd | backup-stores | book-tools | helmfile | runners | sops | cargo-deny) echo lib/conda-packages.sh ;;
+    argo-cd | backup-stores | book-tools | helmfile | python-tools | runners | sops | cargo-deny) echo lib/conda-packages.sh ;;
     flux) echo flux lib/go-build.sh ;;
     operator) echo operator lib/go-build.sh image/docker-archive.py ;;
     pause) echo image/pause.c image/docker-archive.py ;;

@@ -67,7 +67,7 @@ preflight_up() {
 
 preflight_prepare() { # PART... : the parts to build
   need_linux && need_debian && need_tools apt-get dpkg flock
-  case $* in shellcheck | cargo-deny | book-tools | prometheus) return ;; esac
+  case $* in shellcheck | cargo-deny | book-tools | prometheus | python-tools) return ;; esac
   need_root && need_tools gcc python3 perl jq curl unshare setpriv && need_visible "$CACHE" MQCTL_E2E_CACHE
   if can_download; then
     need_disk "$CACHE" 4000 "the missing parts"
