@@ -139,6 +139,9 @@
   code: IMMUTABLE
   patterns:
     - updates to statefulset spec for fields other than
+    # Kubernetes 1.37 names the field instead. Other kinds have a selector too.
+    - 'spec\.(volumeClaimTemplates|serviceName|podManagementPolicy): Invalid value: .*field is immutable'
+    - 'StatefulSet\S* \S+ is invalid: \[?spec\.selector: Invalid value: .*field is immutable'
   run: mqctl upgrade {name} --recreate-statefulset
   further_reading: helm/charts issues 6885, 7070
   example: 'spec: Forbidden: updates to statefulset spec for fields other than ''replicas'' and ''template'' are forbidden'
@@ -340,6 +343,19 @@
   computed: toleration
   source: Kubernetes, `pkg/scheduler/framework/plugins`, until kubernetes/kubernetes pull request 134740
   example: '0/3 nodes are available: 3 node(s) had untolerated taint {dedicated: database}.'
+
+- cause: the pod does not tolerate a node's taint
+  possible_causes:
+    - the nodes are reserved for other workloads
+    - a node isn't ready, or is low on memory or disk space
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - untolerated taint
+  run: kubectl describe nodes
+  remark: shows the taints; if one is intentional, add a toleration for it
+  source: Kubernetes, `pkg/scheduler/framework/plugins`, since kubernetes/kubernetes pull request 134740
+  example: '0/3 nodes are available: 3 node(s) had untolerated taint(s).'
 
 - cause: the pod's volume claim is missing or is being deleted
   code: UNSCHEDULABLE

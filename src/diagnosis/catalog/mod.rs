@@ -458,3 +458,23 @@ impl Match {
         filled
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn knows_an_immutable_field_by_its_name() {
+        for (kind, field, is_known) in [
+            ("StatefulSet.apps", "volumeClaimTemplates", true),
+            ("The StatefulSet", "selector", true),
+            ("Deployment.apps", "selector", false),
+        ] {
+            let line = format!(
+                "{kind} \"q\" is invalid: spec.{field}: Invalid value: null: field is immutable"
+            );
+            let code = find(&[Origin::Pasted], &[line]).map(|found| found.message.code);
+            assert_eq!(code == Some(ErrorCode::Immutable), is_known, "{kind} {field}");
+        }
+    }
+}

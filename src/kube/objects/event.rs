@@ -49,11 +49,20 @@ impl Event {
         (self.r#type == "Warning" || is_unbound) && !is_retry
     }
 
-    /// Excludes a volume that is still attached to its previous node, because Kubernetes moves it
-    /// within minutes.
+    /// Whether an attempt to attach or mount a volume has failed. Kubernetes gives the same reasons
+    /// to a volume that's still on its way from another node, and has reworded that message before.
+    /// So only a message that names the failed operation counts, and an unknown one proves nothing.
     pub(crate) fn is_volume_failure(&self) -> bool {
+        let mut words = self.message.split_whitespace();
+        let operation = words.next().and_then(|word| word.split_once('.'));
+
         matches!(self.reason.as_str(), "FailedAttachVolume" | "FailedMount")
-            && !self.message.starts_with("Multi-Attach error")
+            && matches!(operation, Some(("AttachVolume" | "MountVolume", _)))
+            && words.next() == Some("failed")
+    }
+
+    pub(crate) fn is_failed_scheduling(&self) -> bool {
+        self.reason == "FailedScheduling"
     }
 
     pub(crate) fn is_failed_probe(&self) -> bool {
@@ -73,5 +82,26 @@ impl Event {
     /// the fix at the very end.
     pub fn one_line_message(&self) -> String {
         self.message.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_failed_operation_is_a_volume_failure() {
+        for (reason, message, is_failure) in [
+            ("FailedAttachVolume", "AttachVolume.Attach failed for volume \"pvc-1\"", true),
+            ("FailedMount", "MountVolume.MountDevice failed for volume \"pvc-1\"", true),
+            ("FailedAttachVolume", "Multi-Attach error for volume \"pvc-1\"", false),
+            ("FailedAttachVolume", "Waiting for detach for volume \"pvc-1\"", false),
+            ("FailedAttachVolume", "The volume is in use elsewhere", false),
+            ("FailedMount", "Unable to attach or mount volumes: timed out", false),
+        ] {
+            let event =
+                Event { reason: reason.into(), message: message.into(), ..Event::default() };
+            assert_eq!(event.is_volume_failure(), is_failure, "{message}");
+        }
     }
 }

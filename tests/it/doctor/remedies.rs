@@ -263,7 +263,7 @@ fn names_the_image_of_an_init_container() {
     told(&scenario, ErrorCode::Img, ["busybox:1.37", message, fix]);
 }
 
-const PLACES: [(&str, &str); 5] = [
+const PLACES: [(&str, &str); 6] = [
     (
         "1 node(s) had untolerated taint {node-role.kubernetes.io/control-plane: }, 2 Insufficient memory.",
         "add a node with more free memory",
@@ -271,6 +271,10 @@ const PLACES: [(&str, &str); 5] = [
     (
         "3 node(s) had untolerated taint {dedicated: database}.",
         "values: {tolerations: [{key: dedicated, operator: Exists}]}   # in the profile, then: mqctl upgrade rmq",
+    ),
+    (
+        "3 node(s) had untolerated taint(s).",
+        "kubectl --namespace rabbitmq describe nodes   # shows the taints; if one is intentional, add a toleration for it",
     ),
     (
         "3 node(s) were unschedulable.",
