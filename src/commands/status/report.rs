@@ -13,12 +13,12 @@ use crate::definitions::Definitions;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::drift::{Difference, DriftInput};
 use crate::diagnosis::health::checkup::{self, Checkup};
-use crate::diagnosis::health::queue_summary::Queues;
+use crate::diagnosis::health::queue_summary::QueueSummary;
 use crate::diagnosis::health::stop_safety::StopSafety;
 use crate::diagnosis::health::verdict::Verdict;
 use crate::kube::kubectl;
-use crate::kube::objects::Service;
 use crate::kube::objects::node::Node;
+use crate::kube::objects::{Kind, Service};
 use crate::live::failed_read::FailedRead;
 use crate::live::logs::LogReader;
 use crate::live::state::helm_records::HelmRecords;
@@ -36,7 +36,7 @@ pub(crate) struct StatusReport<'a> {
     pub(super) records: HelmRecords,
     /// In the same order as the pod names.
     pub(super) answers: Vec<Result<BrokerStatus, String>>,
-    pub(super) queues: Queues,
+    pub(super) queues: QueueSummary,
     /// The nodes that host the brokers, if the user is allowed to read them.
     nodes: BTreeMap<String, Node>,
     pub(super) secrets: &'a SecretStore,
@@ -258,7 +258,7 @@ fn fetch_scaled_to_zero(
         return Ok(None);
     }
 
-    let set = format!("statefulset/{}", release.names.stateful_set);
+    let set = Kind::StatefulSet.named(&release.names.stateful_set).to_string();
     let found = context.tools.read(&kubectl::get(&release.target, &[set])).require()?;
     Ok(found.first().and_then(|set| ScaledToZero::read(set, state.journal.stop.as_ref())))
 }

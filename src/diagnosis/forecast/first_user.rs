@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::live::boot_definitions::BootDefinitions;
-use crate::live::rendered::RenderedRelease;
+use crate::live::rendered::files_among;
 use crate::live::state::ClusterState;
 use crate::profile::Profile;
 use crate::system::conf;
@@ -28,7 +28,7 @@ pub(crate) fn left_out(
     }
 
     let user = &profile.credentials.username;
-    let imported = imported_users(&RenderedRelease::new(objects.to_vec()), secrets)?;
+    let imported = imported_users(objects, secrets)?;
     if imported.contains(user) {
         return None;
     }
@@ -48,14 +48,14 @@ pub(crate) fn left_out(
     Some(Finding::forecast(ErrorCode::MissingUser, title).fix(Fix::manual(fix)))
 }
 
-fn imported_users(release: &RenderedRelease, secrets: &SecretStore) -> Option<Vec<String>> {
-    let configuration = release.files(".conf");
+fn imported_users(objects: &[Value], secrets: &SecretStore) -> Option<Vec<String>> {
+    let configuration = files_among(objects, ".conf");
     let settings = configuration.iter().flat_map(|file| conf::settings(file.reveal()));
     let import = settings
         .filter(|it| matches!(it.key, "load_definitions" | "definitions.local.path"))
         .last()?;
 
-    let files = release.files(import.value.rsplit('/').next()?);
+    let files = files_among(objects, import.value.rsplit('/').next()?);
     let [file] = &files[..] else { return None };
 
     // A file with passwords is usually a secret value, which the chart only saw a reference to.

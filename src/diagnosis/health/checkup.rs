@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::overdue_backup;
-use super::queue_summary::Queues;
+use super::queue_summary::QueueSummary;
 use super::unanswered;
 use super::verdict::Verdict;
 use super::{ExpectedHealth, Health, silent_nodes};
@@ -40,7 +40,7 @@ pub(crate) struct Checkup {
     pub(crate) records: HelmRecords,
     /// In pod name order.
     pub(crate) answers: Vec<Result<BrokerStatus, String>>,
-    pub(crate) queues: Queues,
+    pub(crate) queues: QueueSummary,
     pub(crate) problems: Vec<Finding>,
     pub(crate) failed: Vec<FailedRead>,
     pub(crate) verdict: Verdict,
@@ -127,7 +127,7 @@ fn judge(
 
     state.drop_spent_record(&answered(&names.pods, &answers));
 
-    let mut queues = Queues::from_answers(&answers, &state.expected_pods(names));
+    let mut queues = QueueSummary::from_answers(&answers, &state.expected_pods(names));
     failed.extend(queues.failed.take());
 
     let health = Health {

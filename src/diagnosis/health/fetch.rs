@@ -6,6 +6,7 @@ use super::{ExpectedHealth, Health, silent_nodes};
 use crate::chart::ResourceNames;
 use crate::diagnosis::finding::Finding;
 use crate::kube::kubectl;
+use crate::kube::objects::Kind;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::failed_read::{FailedRead, Read};
@@ -48,8 +49,8 @@ impl HealthQuery<'_> {
 
     /// Like [`Self::fetch`], and asks the brokers for `more` in the same call.
     pub(crate) fn fetch_with(&self, tools: &Tools, more: StatusQuery) -> Result<HealthReport> {
-        let mut objects = vec![format!("service/{}", self.names.client_service())];
-        objects.extend(self.expected.pods.iter().map(|pod| format!("pod/{pod}")));
+        let mut objects = vec![Kind::Service.named(self.names.client_service()).to_string()];
+        objects.extend(self.expected.pods.iter().map(|pod| Kind::Pod.named(pod).to_string()));
 
         let (found, replies) = parallel::both(
             || tools.read(&kubectl::get(self.target, &objects)),

@@ -9,7 +9,7 @@ use crate::rabbitmq::queue_report::{LARGEST, QueueSize};
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState};
 use crate::rabbitmq::{BrokerStatus, pod_of};
 
-pub(crate) struct Queues {
+pub(crate) struct QueueSummary {
     /// `None` if no broker reported the queues.
     pub(crate) total: Option<u64>,
     /// The number of queues per state, or `None` if the states are unknown.
@@ -27,7 +27,7 @@ pub(crate) struct MissingCopies {
     pub(crate) details: Vec<String>,
 }
 
-impl Queues {
+impl QueueSummary {
     /// `pods` are the pods that the release has or should have.
     pub(crate) fn from_answers(answers: &[Result<BrokerStatus, String>], pods: &[String]) -> Self {
         let running: Vec<&BrokerStatus> =

@@ -7,6 +7,7 @@ use anyhow::Result;
 
 use crate::kube::kubectl;
 use crate::kube::lease::Lease;
+use crate::kube::objects::Kind;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::state::{BrokerPod, PodState};
@@ -52,7 +53,8 @@ pub(crate) fn find(
 ///
 /// Source: Kubernetes documentation, Leases, "Node heartbeats".
 fn is_node_down(tools: &Tools, target: &Target, pod: &str) -> Option<bool> {
-    let object = tools.read(&kubectl::get(target, &[format!("pod/{pod}")])).visible().pop()?;
+    let object =
+        tools.read(&kubectl::get(target, &[Kind::Pod.named(pod).to_string()])).visible().pop()?;
     let pod = BrokerPod::read(&object, &target.container).ok()?;
     if pod.state == PodState::NodeLost {
         return Some(true);

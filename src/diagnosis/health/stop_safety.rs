@@ -11,7 +11,7 @@ pub(crate) enum StopSafety {
     Unknown,
     NotRunning,
     /// Only these classic queues are unavailable until the broker is back.
-    Safe(Queues),
+    Safe(AffectedQueues),
     OnlyBroker,
     ClusterNeedsIt,
     /// This other pod is being deleted, although its broker is still running.
@@ -19,14 +19,14 @@ pub(crate) enum StopSafety {
     /// These quorum queues and streams would lose their majority. `may_recover` is false if one of
     /// them was declared with too few members to ever do without the broker.
     QueuesNeedIt {
-        queues: Queues,
+        queues: AffectedQueues,
         may_recover: bool,
     },
 }
 
 /// A queue count, with the names of only the first few.
 #[derive(Default)]
-pub(crate) struct Queues {
+pub(crate) struct AffectedQueues {
     count: usize,
     names: Vec<QueueName>,
 }
@@ -59,8 +59,8 @@ impl StopSafety {
         let depending = |is_classic| {
             let mut all = dependents.iter();
             all.find(|it| pod_of(&it.broker) == pod && it.is_classic == is_classic).map_or_else(
-                Queues::default,
-                |it| Queues { count: it.count, names: it.names.clone() },
+                AffectedQueues::default,
+                |it| AffectedQueues { count: it.count, names: it.names.clone() },
             )
         };
         let mut queues = depending(false);
@@ -97,16 +97,16 @@ impl StopSafety {
     /// What a stop would cost, or why it costs nothing. `None` if there's nothing to say.
     pub(crate) fn reason(&self) -> Option<String> {
         Some(match self {
-            Self::Unknown | Self::Safe(Queues { count: 0, .. }) => return None,
+            Self::Unknown | Self::Safe(AffectedQueues { count: 0, .. }) => return None,
             Self::NotRunning => "it isn't running".to_owned(),
-            Self::Safe(queues @ Queues { count: 1, .. }) => {
+            Self::Safe(queues @ AffectedQueues { count: 1, .. }) => {
                 format!("the classic queue {queues} will be unavailable")
             }
             Self::Safe(queues) => format!("the classic queues {queues} will be unavailable"),
             Self::OnlyBroker => "it's the only broker".to_owned(),
             Self::AnotherIsStopping(other) => format!("{other} is already stopping"),
             Self::ClusterNeedsIt => "the cluster would lose its majority".to_owned(),
-            Self::QueuesNeedIt { queues: queues @ Queues { count: 1, .. }, .. } => {
+            Self::QueuesNeedIt { queues: queues @ AffectedQueues { count: 1, .. }, .. } => {
                 format!("{queues} would lose its majority")
             }
             Self::QueuesNeedIt { queues, .. } => format!("{queues} would lose their majority"),
@@ -129,7 +129,7 @@ impl fmt::Display for StopSafety {
     }
 }
 
-impl fmt::Display for Queues {
+impl fmt::Display for AffectedQueues {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<String> = self.names.iter().take(3).map(ToString::to_string).collect();
         formatter.write_str(&names.join(", "))?;

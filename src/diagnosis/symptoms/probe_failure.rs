@@ -85,18 +85,20 @@ impl ProbeFailure {
     }
 }
 
-/// Returns the full text of the latest warning about this pod or volume claim, such as a failed
+/// Returns the latest warning about this pod or volume claim, such as a failed
 /// mount or a missing Secret. Skips restart warnings, which the pod state already shows, and
 /// anything before `since`, an RFC 3339 timestamp.
-pub fn newest_warning(events: &[Event], object: &Metadata, since: &str) -> Option<String> {
+pub fn newest_warning<'a>(
+    events: &'a [Event],
+    object: &Metadata,
+    since: &str,
+) -> Option<&'a Event> {
     let warnings = events.iter().filter(|event| {
         event.is_about(object) && event.is_informative_warning() && event.time() >= since
     });
 
     // A failed probe is usually a consequence, so any other warning is preferred.
-    warnings
-        .max_by_key(|event| (!event.is_failed_probe(), event.time()))
-        .map(Event::one_line_message)
+    warnings.max_by_key(|event| (!event.is_failed_probe(), event.time()))
 }
 
 /// The known message in a failed probe's output.

@@ -10,6 +10,7 @@ use crate::helm::manifest_diff::{FieldChange, ManifestDiff, changed_fields};
 use crate::helm::record::ReleaseRecord;
 use crate::helm::record_secrets;
 use crate::kube::kubectl;
+use crate::kube::objects::manifest::{Manifest, Unreadable};
 use crate::kube::objects::pod::Pod;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
@@ -22,9 +23,9 @@ use crate::live::state::pod::image_parts;
 use crate::profile::is_valid_tag;
 use crate::rabbitmq::log::mask::{MASK, mask_configuration};
 use crate::system::conf;
+use crate::system::parallel;
 use crate::system::secret::in_values;
 use crate::system::timestamp::Timestamp;
-use crate::system::{parallel, yaml};
 
 /// Trouble that begins this many seconds after a change is probably unrelated to it.
 const AFTERMATH: i64 = 3600;
@@ -33,18 +34,31 @@ const CLOCK_SKEW: i64 = 10;
 /// How many seconds Helm may take to get from recording a revision to updating the workload.
 const HELM_DELAY: i64 = 30;
 
-/// A history that can't be read is skipped, since nothing is concluded from its absence. The
-/// redactor learns the secrets of earlier revisions.
+/// A history that can't be listed is skipped, since nothing is concluded from its absence. An
+/// unreadable manifest in it is also returned, for the report. The redactor learns the secrets of
+/// earlier revisions.
 pub(super) fn last_change(
     tools: &Tools,
     snapshot: &Snapshot,
     redactor: &mut Redactor,
-) -> Option<LastChange> {
+) -> (Option<LastChange>, Option<Unreadable>) {
     // Old revisions hold old secrets, so a bundle only gets the masked difference.
     let (helm, rollout) = tools.local.unrecorded(|| {
         parallel::both(|| in_helm(tools, snapshot, redactor), || in_rollouts(tools, snapshot))
     });
 
+    match helm.transpose() {
+        Ok(helm) => (choose(snapshot, helm, rollout, redactor), None),
+        Err(unreadable) => (choose(snapshot, None, rollout, redactor), Some(unreadable)),
+    }
+}
+
+fn choose(
+    snapshot: &Snapshot,
+    helm: Option<LastChange>,
+    rollout: Option<LastChange>,
+    redactor: &Redactor,
+) -> Option<LastChange> {
     // If Helm started the rollout, its values say the same thing in the user's own terms.
     let [helm, rollout] = [helm, rollout].map(|it| it.filter(|it| !it.fields.is_empty()));
     let mut change = match (helm, rollout) {
@@ -128,7 +142,11 @@ fn onset(broker: &BrokerSnapshot) -> Option<Timestamp> {
     }
 }
 
-fn in_helm(tools: &Tools, snapshot: &Snapshot, redactor: &mut Redactor) -> Option<LastChange> {
+fn in_helm(
+    tools: &Tools,
+    snapshot: &Snapshot,
+    redactor: &mut Redactor,
+) -> Option<Result<LastChange, Unreadable>> {
     if snapshot.target.origin == Origin::Objects || snapshot.cluster.release.get()?.revision == "1"
     {
         return None;
@@ -154,15 +172,19 @@ fn in_helm(tools: &Tools, snapshot: &Snapshot, redactor: &mut Redactor) -> Optio
     let since_trouble = suspect.and_then(|index| {
         let mut earlier = records[..index].iter();
         let old = earlier.rfind(|it| matches!(it.status(), "superseded" | "deployed"))?;
-        let change = between_revisions(snapshot, [old, &records[index], new], redactor);
-        (!change.fields.is_empty()).then_some(LastChange { precedes_trouble: true, ..change })
+        match between_revisions(snapshot, [old, &records[index], new], redactor) {
+            Ok(change) if change.fields.is_empty() => None,
+            change => Some(change.map(|change| LastChange { precedes_trouble: true, ..change })),
+        }
     });
 
     // Rolling back a failed upgrade restores the old values, but not the old data.
     since_trouble.or_else(|| {
         let change = between_revisions(snapshot, [previous, new, new], redactor);
-        let precedes_trouble = change.is_rollback && suspect == Some(records.len() - 1);
-        Some(LastChange { precedes_trouble, ..change })
+        Some(change.map(|change| {
+            let precedes_trouble = change.is_rollback && suspect == Some(records.len() - 1);
+            LastChange { precedes_trouble, ..change }
+        }))
     })
 }
 
@@ -175,9 +197,10 @@ fn between_revisions(
     snapshot: &Snapshot,
     [old, first, new]: [&ReleaseRecord; 3],
     redactor: &mut Redactor,
-) -> LastChange {
-    let diff = ManifestDiff::between(old.manifest(), new.manifest());
-    let manifests = [old, new].map(|it| with_stateful_sets(&yaml::parse_documents(it.manifest())));
+) -> Result<LastChange, Unreadable> {
+    let diff = ManifestDiff::between(old.manifest(), new.manifest())?;
+    let manifests = [Manifest::parse(old.manifest())?, Manifest::parse(new.manifest())?]
+        .map(|manifest| with_stateful_sets(manifest.objects()));
     for manifest in &manifests {
         redactor.learn_secrets(manifest);
     }
@@ -196,7 +219,7 @@ fn between_revisions(
         && old_credentials == new_credentials
         && workload.as_ref().is_some_and(|old| snapshot.keeps_storage_with(old));
 
-    LastChange {
+    Ok(LastChange {
         history: ChangeHistory::Helm,
         time: time_of(first),
         from_revision: old.revision(),
@@ -209,7 +232,7 @@ fn between_revisions(
         is_reversible: keeps_data
             && !new.is_rollback()
             && workload.is_some_and(|old| snapshot.can_return_to(&old)),
-    }
+    })
 }
 
 /// Returns `None` for anything that isn't a valid tag, since a fix may print it.

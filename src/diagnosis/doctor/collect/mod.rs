@@ -5,7 +5,6 @@
 use std::sync::LazyLock;
 
 use anyhow::Result;
-use serde_json::Value;
 
 use crate::context::Context;
 use crate::definitions::DefinitionsFile;
@@ -20,8 +19,9 @@ use crate::diagnosis::outage::evidence::read_brokers::{
 use crate::diagnosis::symptoms;
 use crate::error::{ErrorKind, kind_of};
 use crate::kube::kubectl;
-use crate::kube::objects;
+use crate::kube::objects::manifest::{Manifest, Unreadable};
 use crate::kube::objects::pod::{Pod, PodSpec};
+use crate::kube::objects::{self, Kind};
 use crate::kube::read::Objects;
 use crate::kube::target::Target;
 use crate::live::applications::{PodScan, Wanted};
@@ -46,7 +46,6 @@ use crate::system::parallel;
 use crate::system::process::CommandOutput;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
-use crate::system::yaml;
 use user_logins::Logins;
 
 mod history;
@@ -122,7 +121,10 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     if !missing_objects::waiting_brokers(&snapshot).is_empty() {
         // The calls return the contents of Secrets, which must stay out of a bundle.
         let fetch = || fetch_missing_references(context, release, &snapshot.cluster);
-        snapshot.missing_references = context.tools.local.unrecorded(fetch);
+        match context.tools.local.unrecorded(fetch) {
+            Ok(missing) => snapshot.missing_references = missing,
+            Err(unreadable) => add_unreadable(&mut snapshot, "helm template", unreadable),
+        }
     }
     let is_unmanaged = release.profile.unmanaged().is_some();
     if is_unmanaged && snapshot.cluster.claims.iter().any(|claim| claim.status.phase == "Pending") {
@@ -183,7 +185,11 @@ fn investigate_trouble(context: &Context, redactor: &mut Redactor, snapshot: &mu
         return;
     }
 
-    snapshot.last_change = history::last_change(&context.tools, snapshot, redactor);
+    let (last_change, unreadable) = history::last_change(&context.tools, snapshot, redactor);
+    snapshot.last_change = last_change;
+    if let Some(unreadable) = unreadable {
+        add_unreadable(snapshot, "helm get manifest", unreadable);
+    }
     if has_broker_in_trouble {
         snapshot.manual_edits = history::manual_edits(&context.tools, snapshot, redactor);
     }
@@ -199,6 +205,11 @@ fn investigate_trouble(context: &Context, redactor: &mut Redactor, snapshot: &mu
 
     // A pod may still be using the secrets of an earlier revision.
     snapshot.redact(|text| redactor.redact(text));
+}
+
+fn add_unreadable(snapshot: &mut Snapshot, command: &str, unreadable: Unreadable) {
+    let read = Read::Other(command.to_owned());
+    snapshot.add_failed_reads(&[FailedRead::from_failure(read, unreadable.into())]);
 }
 
 fn fetch_boot_definitions(
@@ -235,26 +246,26 @@ fn fetch_missing_references(
     context: &Context,
     release: &Release,
     state: &ClusterState,
-) -> Vec<MissingReference> {
-    let objects = render_profile(context, release, state).unwrap_or_default();
-    let rendered = references::rendered_set(release, &objects);
-    let Some(set) = rendered.as_ref().or(state.stateful_set_spec()) else { return Vec::new() };
+) -> Result<Vec<MissingReference>, Unreadable> {
+    let manifest = render_profile(context, release, state).transpose()?.unwrap_or_default();
+    let rendered = references::rendered_set(release, manifest.objects());
+    let Some(set) = rendered.as_ref().or(state.stateful_set_spec()) else { return Ok(Vec::new()) };
 
-    let planned = Planned::by_deploy(release, &objects, &[]);
+    let planned = Planned::by_deploy(release, manifest.objects(), &[]);
     let report = references::check(&context.tools, &release.target, set, &planned);
-    report.map(|report| report.missing).unwrap_or_default()
+    Ok(report.map(|report| report.missing).unwrap_or_default())
 }
 
 fn render_profile(
     context: &Context,
     release: &Release,
     state: &ClusterState,
-) -> Option<Vec<Value>> {
+) -> Option<Result<Manifest, Unreadable>> {
     if release.profile.discovered.is_some() {
         return None;
     }
     let reply = render_chart(&context.tools, &context.cache().ok()?, release, state).ok()?;
-    reply.success().then(|| yaml::parse_documents(&reply.stdout))
+    reply.success().then(|| Manifest::parse(&reply.stdout))
 }
 
 struct FirstReplies {
@@ -305,7 +316,7 @@ fn run_first_calls(
 
 fn pod_specs(objects: &Objects) -> Vec<PodSpec> {
     let found = objects.clone().visible();
-    let pods = found.iter().filter(|object| objects::kind(object) == "Pod");
+    let pods = found.iter().filter(|object| Kind::of(object) == Some(Kind::Pod));
     pods.filter_map(|pod| Some(objects::read::<Pod>(pod).ok()?.spec)).collect()
 }
 

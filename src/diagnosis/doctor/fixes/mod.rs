@@ -16,6 +16,7 @@
 //! - `dns`: publishes a waiting pod's hostname
 //! - `memory`: gives the broker enough memory, and tells it how much that is
 //! - `open_files`: raises the open file limit
+//! - `password`: regains access if the brokers reject the profile's password
 //! - `plugins`: enables a plugin, or adds it first
 //! - `probes`: changes a failing probe
 //! - `storage_class`: moves pending claims to another class
@@ -52,6 +53,7 @@ pub(super) mod memory;
 mod objects;
 pub(super) mod open_files;
 mod owner;
+pub(super) mod password;
 pub(super) mod plugins;
 mod pods;
 pub(super) mod probes;

@@ -3,6 +3,7 @@
 use super::cluster::is_empty_broker;
 use super::declared::users;
 use crate::diagnosis::catalog::Name;
+use crate::diagnosis::doctor::fixes::password;
 use crate::diagnosis::doctor::fixes::{definitions, git};
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::finding::ClientEffect;
@@ -44,7 +45,7 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
         .evidence(format!("rejected by {}", pods.join(", ")))
         .evidence_lines(log_line)
         .subjects(pods)
-        .fix(snapshot.password_fix.clone())
+        .fix(password::regain_access(snapshot))
         .caution("never delete the volumes to change the password");
     Some(finding)
 }

@@ -19,7 +19,7 @@ impl ChartSetting {
     }
 
     pub(crate) fn values(self, family: &str, number: u64) -> Option<Value> {
-        let mut line = yaml::parse_documents(&self.line(family, number)?).pop()?;
+        let mut line = yaml::stream::parse(&self.line(family, number)?).ok()?.pop()?;
         Some(line["values"].take())
     }
 
@@ -120,7 +120,7 @@ mod tests {
     fn uses_only_keys_that_the_family_reads() {
         for family in ChartFamily::ALL {
             for line in lines(family.as_str()) {
-                for path in leaves(&yaml::parse_documents(&line)[0]["values"]) {
+                for path in leaves(&yaml::stream::parse(&line).unwrap()[0]["values"]) {
                     let is_read = recorded_keys::is_read(family, &path);
                     assert!(is_read, "{family:?}: {line}: no row for {path:?}");
                 }
@@ -144,7 +144,10 @@ mod tests {
     fn writes_each_value_as_a_line_of_a_profile() {
         for family in ChartFamily::ALL.map(ChartFamily::as_str).into_iter().chain([BUILTIN]) {
             for line in lines(family) {
-                assert!(yaml::parse_documents(&line)[0]["values"].is_object(), "{family}: {line}");
+                assert!(
+                    yaml::stream::parse(&line).unwrap()[0]["values"].is_object(),
+                    "{family}: {line}"
+                );
             }
         }
     }

@@ -3,13 +3,14 @@
 use serde_json::Value;
 
 use super::ChartSetting;
-use crate::diagnosis::finding::Fix;
+use crate::diagnosis::finding::{Finding, Fix};
+use crate::error::code::ErrorCode;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::kube::objects::{self, Service};
 use crate::kube::target::Target;
-use crate::live::rendered::RenderedRelease;
+use crate::live::rendered::files_among;
 use crate::rabbitmq::versions::Series;
 use crate::system::secret::Secret;
 
@@ -93,7 +94,7 @@ impl<'a> LintedWorkload<'a> {
 
     /// The contents of every `.conf` file in the ConfigMaps and Secrets.
     pub(super) fn configuration(&self) -> Vec<Secret> {
-        RenderedRelease::new(self.manifests.objects.to_vec()).files(".conf")
+        files_among(self.manifests.objects, ".conf")
     }
 
     /// An unknown version counts as Mnesia, which has more risks.
@@ -109,4 +110,15 @@ impl<'a> LintedWorkload<'a> {
         let (_, tag) = image.rsplit_once(':')?;
         Series::parse(tag)
     }
+}
+
+pub(super) fn warning(
+    code: ErrorCode,
+    object: &Value,
+    message: impl Into<String>,
+    fix: Fix,
+) -> Finding {
+    let kind = objects::kind(object);
+    let name = objects::name(object);
+    Finding::forecast(code, message).subjects([format!("{kind}/{name}")]).fix(fix)
 }

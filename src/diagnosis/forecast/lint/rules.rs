@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::ChartSetting;
-use super::manifests::LintedWorkload;
+use super::manifests::{LintedWorkload, warning};
 use super::probe::needs_booted_broker;
 use super::{images, startup};
 use crate::chart;
@@ -495,17 +495,6 @@ fn generated_certificate(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let message = "the chart generates its own certificates, which aren't renewed when they expire; an \
          upgrade may also replace them and restart all brokers";
     Some(warning(ErrorCode::Generated, secret, message, workload.fix(ChartSetting::Certificate)))
-}
-
-pub(super) fn warning(
-    code: ErrorCode,
-    object: &Value,
-    message: impl Into<String>,
-    fix: Fix,
-) -> Finding {
-    let kind = objects::kind(object);
-    let name = objects::name(object);
-    Finding::forecast(code, message).subjects([format!("{kind}/{name}")]).fix(fix)
 }
 
 impl LintedWorkload<'_> {

@@ -2,8 +2,7 @@
 //! the running pods.
 
 use super::ChartSetting;
-use super::manifests::LintedWorkload;
-use super::rules::warning;
+use super::manifests::{LintedWorkload, warning};
 use crate::chart::families::hints::HintValues;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;

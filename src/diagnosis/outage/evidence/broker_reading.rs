@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-use super::last_run::LastRun;
+use super::last_run::{LastRun, PeerEvent};
 use crate::live::journal::recovery::{is_broker_name, is_flag};
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::unavailable::Unavailable;
@@ -254,14 +254,6 @@ impl MetadataStore {
     pub fn word(self) -> &'static str {
         self.into()
     }
-}
-
-/// A broker saw a peer go down or come up.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct PeerEvent {
-    pub peer: String,
-    pub down: bool,
-    pub at: Timestamp,
 }
 
 /// A broker's position in the Khepri log.

@@ -8,7 +8,6 @@ use schemars::JsonSchema;
 
 use serde::{Deserialize, Serialize};
 
-use super::broker_reading::PeerEvent;
 use crate::rabbitmq::log::events::START;
 use crate::rabbitmq::log::stamp::time;
 use crate::rabbitmq::log::trusted::strip_colors;
@@ -28,6 +27,14 @@ pub struct LastRun {
     /// The broker received SIGTERM rather than being killed outright.
     pub asked_to_stop: bool,
     pub peer_events: Vec<PeerEvent>,
+}
+
+/// A broker saw a peer go down or come up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PeerEvent {
+    pub peer: String,
+    pub down: bool,
+    pub at: Timestamp,
 }
 
 impl LastRun {

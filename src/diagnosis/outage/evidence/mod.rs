@@ -73,6 +73,19 @@ impl Evidence {
         self.nodes.iter().filter(|node| condition(node)).map(|node| node.pod.clone()).collect()
     }
 
+    /// Returns the members of a Khepri cluster that have blank volumes.
+    pub(crate) fn blank_khepri_members(&self) -> Vec<String> {
+        if !self.readings().any(|reading| reading.store == MetadataStore::Khepri) {
+            return Vec::new();
+        }
+
+        let members: Vec<&String> =
+            self.readings().flat_map(BrokerReading::khepri_members).collect();
+        self.pods_where(|node| {
+            node.is_stopped_and_blank() && (members.is_empty() || members.contains(&&node.pod))
+        })
+    }
+
     /// Returns whether every broker is serving clients and has its metadata.
     pub fn healthy(&self) -> bool {
         self.nodes.iter().all(|node| node.runs && !node.runs_without_metadata())
@@ -237,6 +250,10 @@ pub struct BrokerEvidence {
 }
 
 impl BrokerEvidence {
+    pub(crate) fn is_stopped_and_blank(&self) -> bool {
+        !self.runs && self.is_blank()
+    }
+
     /// If the broker is down and its data is too new for the image with this `tag`, returns the
     /// series that wrote the data.
     pub(crate) fn downgraded_from(&self, tag: &str) -> Option<Series> {

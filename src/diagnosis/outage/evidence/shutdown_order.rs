@@ -8,7 +8,8 @@ use serde::Serialize;
 use strum::IntoStaticStr;
 
 use super::BrokerEvidence;
-use super::broker_reading::{BrokerReading, MetadataStore, PeerEvent};
+use super::broker_reading::{BrokerReading, MetadataStore};
+use super::last_run::PeerEvent;
 use crate::system::timestamp::Timestamp;
 
 /// The allowed clock skew between nodes, in seconds. A start takes about as long.

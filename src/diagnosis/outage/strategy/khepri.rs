@@ -7,7 +7,6 @@ use super::{
     Evaluation, Keep, NO_LOSS, NOTHING_DAMAGED, NOTHING_LOST, Request, Strategy, StrategyDetails,
     details_without, loss_of_queues, replace,
 };
-use crate::diagnosis::outage::evidence::broker_reading::{BrokerReading, MetadataStore};
 use crate::diagnosis::outage::evidence::{BrokerEvidence, Evidence, Quorum};
 
 pub(super) fn evaluate(
@@ -42,7 +41,7 @@ pub(super) fn with_running_brokers(
     running: &[String],
 ) -> Evaluation {
     let quorum = Quorum::from_nodes(&evidence.nodes);
-    let blank = blank_members(evidence);
+    let blank = evidence.blank_khepri_members();
     let has_leader = 2 * running.len() > quorum.members.len();
     let may_have_majority = quorum.majority() || evidence.unknown().next().is_some();
 
@@ -67,7 +66,7 @@ pub(super) fn with_running_brokers(
 }
 
 fn forget(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
-    let blank = blank_members(evidence);
+    let blank = evidence.blank_khepri_members();
     if blank.is_empty() {
         return Err(NOTHING_LOST.to_owned());
     }
@@ -90,10 +89,10 @@ fn together(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
     }
 
     let mut details = StrategyDetails::default();
-    if evidence.nodes.iter().any(is_stopped_and_blank) {
+    if evidence.nodes.iter().any(BrokerEvidence::is_stopped_and_blank) {
         details.first.clone_from(&quorum.with_data);
     }
-    Ok((details, rejoin_warning(&blank_members(evidence))))
+    Ok((details, rejoin_warning(&evidence.blank_khepri_members())))
 }
 
 fn standalone(evidence: &Evidence, quorum: &Quorum, keep: Option<Keep<'_>>) -> Evaluation {
@@ -121,23 +120,6 @@ fn require_all_read(evidence: &Evidence) -> Result<(), String> {
     evidence.unknown().next().map_or(Ok(()), |BrokerEvidence { pod, .. }| {
         Err(format!("{pod}'s volume hasn't been read, and may complete a majority"))
     })
-}
-
-/// Returns the members of a Khepri cluster that have blank volumes.
-pub(super) fn blank_members(evidence: &Evidence) -> Vec<String> {
-    if !evidence.readings().any(|reading| reading.store == MetadataStore::Khepri) {
-        return Vec::new();
-    }
-
-    let members: Vec<&String> =
-        evidence.readings().flat_map(BrokerReading::khepri_members).collect();
-    evidence.pods_where(|node| {
-        is_stopped_and_blank(node) && (members.is_empty() || members.contains(&&node.pod))
-    })
-}
-
-fn is_stopped_and_blank(node: &BrokerEvidence) -> bool {
-    !node.runs && node.is_blank()
 }
 
 /// Returns what is lost if members rejoin with blank volumes. The other members have every queue's

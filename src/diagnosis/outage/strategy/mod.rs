@@ -299,7 +299,7 @@ fn only_repair(strategy: Strategy, evidence: &Evidence, refusal: &str) -> Evalua
 /// Evaluates a strategy while some brokers are serving clients. The others copy their data on
 /// startup, so starting them is enough unless a volume was lost.
 fn with_running_brokers(strategy: Strategy, evidence: &Evidence, running: &[String]) -> Evaluation {
-    if !khepri::blank_members(evidence).is_empty() {
+    if !evidence.blank_khepri_members().is_empty() {
         return khepri::with_running_brokers(strategy, evidence, running);
     }
 

@@ -1,7 +1,7 @@
 //! The strategy that discards the data of one broker, or of all that were given up, while the
 //! others are running.
 
-use super::{Discard, Evaluation, Request, StrategyDetails, khepri, loss_of_queues};
+use super::{Discard, Evaluation, Request, StrategyDetails, loss_of_queues};
 use crate::diagnosis::outage::evidence::{BrokerEvidence, Evidence};
 
 pub(super) fn evaluate(evidence: &Evidence, request: Request<'_>) -> Evaluation {
@@ -32,7 +32,7 @@ fn broker_to_discard(evidence: &Evidence, request: Request<'_>) -> Result<String
     let damaged = evidence.damaged_files().next().map(|(pod, _)| pod.to_owned());
     let pod = match request {
         Request::Discard(Discard(pod)) => Some(pod.to_owned()),
-        _ => damaged.or_else(|| khepri::blank_members(evidence).into_iter().next()),
+        _ => damaged.or_else(|| evidence.blank_khepri_members().into_iter().next()),
     };
 
     let pod = pod.ok_or("use --broker to choose whose data to discard")?;

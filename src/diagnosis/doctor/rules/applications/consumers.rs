@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{REDELIVERY_RISK, backlog, blame, close_command, in_window};
+use super::{REDELIVERY_RISK, blame, close_command, growth, in_window};
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
@@ -44,9 +44,9 @@ pub(crate) fn unacknowledged(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
         .evidence_lines(blame(snapshot, "held by", clients.clone()))
         .evidence(format!("{prefetch}; the oldest delivery was {} ago", format_age(longest.oldest)))
         .evidence_lines(timeout)
-        .evidence_lines((queue.growth() > 0.0).then(|| backlog::outlook(snapshot, queue)));
+        .evidence_lines((queue.growth() > 0.0).then(|| growth::outlook(snapshot, queue)));
 
-    if !has_overdue && !backlog::is_alarm_near(snapshot, queue) {
+    if !has_overdue && !growth::is_alarm_near(snapshot, queue) {
         let watch = queue.id.command("show", &snapshot.profile.name, &["--sample=60s"]);
         let finding = finding
             .evidence("that's normal for long jobs or batched acknowledgments")

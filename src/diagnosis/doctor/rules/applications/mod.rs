@@ -12,6 +12,7 @@ pub(super) mod backlog;
 pub(super) mod connections;
 pub(super) mod consumers;
 pub(super) mod delays;
+mod growth;
 pub(super) mod links;
 pub(super) mod losses;
 pub(super) mod old_passwords;
