@@ -13,7 +13,6 @@ use crate::commands::options::watch::Frame;
 use crate::context::Context;
 use crate::diagnosis::doctor::snapshot::client_log;
 use crate::error::exit_code::ExitCode;
-use crate::kube::kubectl;
 use crate::kube::objects::pod::Pod;
 use crate::kube::target::Target;
 use crate::live::applications::{Addresses, Applications, PodScan};
@@ -81,8 +80,7 @@ fn add_refused_logins(
     target: &Target,
     Applications { brokers, traffic, .. }: &mut Applications,
 ) -> Result<()> {
-    let subjects: Vec<String> = brokers.iter().map(|pod| format!("pod/{pod}")).collect();
-    let pods: Vec<Pod> = context.tools.read(&kubectl::get(target, &subjects)).parse()?;
+    let pods = context.tools.api(target).get_all::<Pod>(brokers.iter()).require()?;
     let redactor = Redactor::fetch(&context.tools, target, pods.iter().map(|pod| &pod.spec), []);
 
     let logs = LogReader::new(&context.tools, target).read_each(brokers);

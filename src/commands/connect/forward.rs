@@ -17,6 +17,7 @@ use anyhow::{Context as _, Result, bail};
 use super::endpoint::Endpoint;
 use crate::context::Context;
 use crate::kube::kubectl;
+use crate::kube::objects::Kind;
 use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::profile::Release;
 use crate::system::clock::interruptible_sleep;
@@ -139,7 +140,8 @@ impl Forwarder<'_> {
 
     fn fetch_ready_pods(&self) -> Result<Vec<BrokerPod>> {
         let Release { target, names, .. } = self.release;
-        let pods: Vec<String> = names.pods.iter().map(|name| format!("pod/{name}")).collect();
+        let pods: Vec<String> =
+            names.pods.iter().map(|name| Kind::Pod.named(name).to_string()).collect();
         let found = self.context.tools.read(&kubectl::get(target, &pods)).require()?;
 
         let mut pods = ClusterState::from_objects(&found, names)?.pods;

@@ -3,8 +3,7 @@
 use anyhow::Result;
 
 use crate::context::Context;
-use crate::kube::kubectl;
-use crate::kube::objects::{self, Kind, ObjectName};
+use crate::kube::objects::{Kind, ObjectName, SecretObject};
 use crate::live::state::ClusterState;
 use crate::operations::brokers::volumes;
 use crate::operations::definitions::backup_dir::BackupDir;
@@ -32,11 +31,10 @@ impl<'a> Leftovers<'a> {
             &names.retired,
             &profile.authority_secret(),
         ];
-        let get = kubectl::get(target, &wanted.map(|name| format!("secret/{name}")));
-        let secrets = context.tools.read(&get).require()?;
+        let secrets = context.tools.api(target).get_all::<SecretObject>(wanted).require()?;
 
         let mut objects: Vec<_> =
-            secrets.iter().map(|secret| Kind::Secret.named(objects::name(secret))).collect();
+            secrets.iter().map(|secret| Kind::Secret.named(&secret.metadata.name)).collect();
         for claim in volumes::fetch_old_claims(context, target)? {
             objects.push(Kind::PersistentVolumeClaim.named(&claim.metadata.name));
         }
@@ -79,7 +77,11 @@ impl<'a> Leftovers<'a> {
         let Release { target, names, .. } = self.release;
 
         let objects = target
-            .kubectl(&["delete", "--ignore-not-found", &format!("configmap/{}", names.journal)])
+            .kubectl(&[
+                "delete",
+                "--ignore-not-found",
+                &Kind::ConfigMap.named(&names.journal).to_string(),
+            ])
             .args(self.objects.iter().map(ToString::to_string));
 
         let mut lines = vec![

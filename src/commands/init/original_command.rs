@@ -13,6 +13,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::helm::manifest_diff::ManifestDiff;
 use crate::helm::value_flags::{AssignedValue, GivenValues};
+use crate::kube::objects::manifest::Manifest;
 use crate::live::preview::render::template_call;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
@@ -47,8 +48,8 @@ pub(super) fn render(
 
     let (name, version) = bare.profile.chart_name_and_version();
     let title = format!("{name}-{version}");
-    let rendered =
-        require_one_stateful_set(&bare.target, &title, &yaml::parse_documents(&manifest))?;
+    let objects = Manifest::parse(&manifest)?.into_objects();
+    let rendered = require_one_stateful_set(&bare.target, &title, &objects)?;
 
     let mut all_values = chart.contents().defaults.clone();
     yaml::merge(&mut all_values, values.clone());
@@ -60,6 +61,7 @@ pub(super) fn render(
         given,
         all_values,
         manifest,
+        objects,
         rendered,
         live: None,
     })
@@ -113,7 +115,7 @@ impl Renderer<'_> {
         quote_number(&mut quoted, path);
         for candidate in [values, quoted] {
             if let Ok(manifest) = self.render(&candidate, None)
-                && ManifestDiff::without_generated(&manifest, &first, &again).objects.is_empty()
+                && ManifestDiff::without_generated(&manifest, &first, &again)?.objects.is_empty()
             {
                 return Ok(candidate);
             }

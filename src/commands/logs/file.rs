@@ -4,8 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::SyncSender;
 
-use super::follow::PodLine;
-use super::lines::{Cursor, Line};
+use super::lines::{Cursor, Line, PodLine};
 use crate::context::Context;
 use crate::kube::kubectl::LogQuery;
 use crate::live::logs::{LogReader, file};

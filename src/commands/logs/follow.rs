@@ -8,9 +8,10 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::file::FileLines;
-use super::lines::{Cursor, Line};
+use super::lines::{Cursor, Line, PodLine};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::api::ApiError;
 use crate::kube::kubectl::{self, LogQuery};
 use crate::system::clock::interruptible_sleep;
 use crate::system::parallel;
@@ -31,14 +32,17 @@ pub(super) struct LogStreams<'a> {
     queries: Vec<LogQuery<'a>>,
     /// Set once the output is closed, so the threads can stop.
     is_closed: AtomicBool,
+    has_missing_pod: AtomicBool,
 }
-
-/// A pod name and a line from its log.
-pub(super) type PodLine = (String, Line);
 
 impl<'a> LogStreams<'a> {
     pub(super) fn new(context: &'a Context, queries: Vec<LogQuery<'a>>) -> Self {
-        Self { context, queries, is_closed: AtomicBool::new(false) }
+        Self { context, queries, is_closed: false.into(), has_missing_pod: false.into() }
+    }
+
+    /// Whether a log couldn't be read because its pod doesn't exist.
+    pub(super) fn has_missing_pod(&self) -> bool {
+        self.has_missing_pod.load(Ordering::SeqCst)
     }
 
     fn should_stop(&self) -> bool {
@@ -109,6 +113,7 @@ impl<'a> LogStreams<'a> {
             if reply.success() || self.should_stop() {
                 Ok(())
             } else {
+                self.has_missing_pod.fetch_or(is_pod_missing(&reply), Ordering::SeqCst);
                 Err(read_error(query.pod, &reply).into())
             }
         })
@@ -207,6 +212,11 @@ fn show_in_order(
     }
 }
 
+fn is_pod_missing(reply: &CommandOutput) -> bool {
+    let errors = kubectl::errors(reply);
+    errors.iter().any(|error| matches!(error, ApiError::NotFound(_) | ApiError::NoNamespace(_)))
+}
+
 fn read_error(pod: &str, reply: &CommandOutput) -> Failure {
     kubectl::from_output(&format!("kubectl logs {pod}"), reply)
 }
@@ -223,4 +233,22 @@ fn report_errors(results: Vec<Result<()>>) -> Result<()> {
         output::print_error_as_warning(error);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tells_a_missing_pod_from_other_errors() {
+        for (stderr, is_missing) in [
+            (r#"Error from server (NotFound): pods "q-0" not found"#, true),
+            (r#"Error from server (NotFound): namespaces "shop" not found"#, true),
+            (r#"error: error from server (NotFound): pods "q-0" not found in namespace "a""#, true),
+            (r#"Error from server (Forbidden): pods "q-0" is forbidden: User "a" cannot"#, false),
+            ("Unable to connect to the server: dial tcp: i/o timeout", false),
+        ] {
+            assert_eq!(is_pod_missing(&CommandOutput::failed(stderr)), is_missing, "{stderr}");
+        }
+    }
 }

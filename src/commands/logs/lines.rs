@@ -21,6 +21,9 @@ pub struct Line {
     pub text: String,
 }
 
+/// A pod name and a line from its log.
+pub(super) type PodLine = (String, Line);
+
 impl Line {
     /// Parses a line from `kubectl logs --timestamps`. kubectl's own messages have no timestamp.
     pub fn read(line: &str) -> Self {

@@ -13,7 +13,8 @@ use crate::context::globals::duration;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{self, ErrorKind, Failure};
-use crate::kube::kubectl::{self, LogQuery};
+use crate::kube::kubectl::LogQuery;
+use crate::kube::objects::stateful_set::StatefulSet;
 use crate::live::observe::{StateQuery, secret_in_cluster};
 use crate::live::{Live, credentials, discovery};
 use crate::profile::Release;
@@ -93,8 +94,12 @@ pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
         tail: args.tail,
     });
     let reader = LogStreams::new(context, queries.collect());
-    let has_lines = print_lines(&reader, args.follow, &filter)
-        .map_err(|error| explain_missing_pods(context, &release, error))?;
+    let has_lines = match print_lines(&reader, args.follow, &filter) {
+        Err(error) if reader.has_missing_pod() => {
+            return Err(explain_missing_pods(context, &release, error));
+        }
+        result => result?,
+    };
 
     if !has_lines && args.tail != Some(0) && !context.interrupted() {
         output::print_status("No log lines found.");
@@ -107,22 +112,22 @@ pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
     Ok(if context.interrupted() { ExitCode::Interrupted } else { ExitCode::Success })
 }
 
-/// Explains why the logs can't be read if the release is stopped or not installed.
+/// Explains why there are no pods if the release is stopped or not installed.
 fn explain_missing_pods(
     context: &Context,
     release: &Release,
     error: anyhow::Error,
 ) -> anyhow::Error {
     let Release { profile, target, names } = release;
-    let get = kubectl::get(target, &[format!("statefulset/{}", names.stateful_set)]);
-    let Ok(stateful_sets) = context.tools.read(&get).require() else { return error };
+    let read = context.tools.api(target).get::<StatefulSet>(&names.stateful_set);
+    let Ok(stateful_set) = read.require() else { return error };
 
-    let (state, code, command) = match stateful_sets.first() {
+    let (state, code, command) = match stateful_set {
         None => {
             let state = format!("not installed in namespace `{}`", target.namespace);
             (state, ErrorCode::NotInstalled, "install")
         }
-        Some(stateful_set) if stateful_set["spec"]["replicas"] == 0 => {
+        Some(stateful_set) if stateful_set.spec.replicas == Some(0) => {
             ("stopped".to_owned(), ErrorCode::ScaledToZero, "start")
         }
         Some(_) => return error,

@@ -14,6 +14,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::helm::manifest_diff::{is_kept, object_name};
 use crate::kube::objects;
+use crate::kube::objects::manifest::Manifest;
 use crate::live::state::{ClusterState, Unfinished, helm_records};
 use crate::live::{Live, discovery};
 use crate::operations::definitions::compare::{Broker, fetch_cut_offs};
@@ -32,7 +33,6 @@ use crate::profile::{Profile, Release, listeners};
 use crate::rabbitmq::users::GUEST;
 use crate::rabbitmq::well_known_passwords;
 use crate::system::secret::{SecretKind, SecretStore};
-use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
 use new_release::NewRelease;
 use old_release::SourceRelease;
@@ -397,7 +397,7 @@ fn require_independent(context: &Context, old: &Release, new: &Profile) -> Resul
     let reply = context.tools.run(&helm::manifest(&old.target))?;
     let manifest = helm::read_manifest(&reply)?;
 
-    for object in yaml::parse_documents(&manifest) {
+    for object in Manifest::parse(&manifest)?.into_objects() {
         if !["Secret", "ConfigMap"].contains(&objects::kind(&object)) || is_kept(&object) {
             continue;
         }

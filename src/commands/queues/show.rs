@@ -91,7 +91,7 @@ struct QueueMember<'a> {
     role: &'a str,
 }
 
-struct QueueReport<'a> {
+struct ShownQueue<'a> {
     release: &'a Release,
     applications: &'a Applications,
     queue: &'a QueueTraffic,
@@ -111,7 +111,7 @@ pub(super) fn run(args: &QueuesShowArgs, context: &Context) -> Result<ExitCode> 
             .map_err(|failure| explain_missing(context, release, &args.queue).unwrap_or(failure))?;
 
         let queue = &applications.traffic.queues[&id];
-        let report = QueueReport { release, applications, queue, sampling: &args.sampling };
+        let report = ShownQueue { release, applications, queue, sampling: &args.sampling };
         let frame = Frame::new(context, || report.document(), || report.page());
         Ok((frame, applications.exit_code()))
     })
@@ -133,7 +133,7 @@ fn explain_missing(context: &Context, release: &Release, args: &QueueArgs) -> Op
     Some(Failure::new(ErrorKind::Unreachable, message).hint(mqctl!["doctor", release.profile.name]))
 }
 
-impl<'a> QueueReport<'a> {
+impl<'a> ShownQueue<'a> {
     fn publishers(&self) -> Vec<Participant<'a>> {
         self.participants(Flow::is_publisher, |flow| flow.published)
     }

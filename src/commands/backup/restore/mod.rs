@@ -13,6 +13,7 @@ use crate::engine::lost_messages::LostMessages;
 use crate::engine::{Plan, PlanRun};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
+use crate::kube::objects::manifest::Unreadable;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::live::credentials;
 use crate::live::journal::{self, Rebuild, RestoreStage};
@@ -27,6 +28,7 @@ use crate::operations::restore::planner::RestorePlanner;
 use crate::profile::Release;
 use crate::rabbitmq::inventory;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
+use crate::text::Text;
 use crate::ui::output;
 use saved_profile::SavedProfile;
 
@@ -105,7 +107,8 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
 
     // Run every check before touching the cluster.
     let reply = render_chart(&context.tools, &context.cache()?, release, &state)?;
-    let rendered = RenderedRelease::parse(helm::read_template(&reply)?);
+    let (rendered, unread) =
+        read_manifest(helm::read_template(&reply)?, &release.names.stateful_set)?;
     checks::require_compatible(release, backup, &rendered)?;
     if id.is_none() {
         checks::require_own(release, &state, backup, &args.place.flag())?;
@@ -130,6 +133,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         reinstall::plan_installation(context, release, &state, &credentials, replaces_release)?;
     install.outline.notes.lost_messages = lost_messages;
     install.outline.warnings.extend(links);
+    install.outline.warnings.extend(unread);
     let new_set = rendered_stateful_set(rendered.objects(), &release.names.stateful_set)
         .unwrap_or_else(|| json!({}));
     let mut plan = restore.plan(install, &old, &old_release, &new_set, &note)?;
@@ -145,6 +149,27 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         old_release::report_kept_volumes(context, release);
     }
     Ok(exit_code)
+}
+
+/// A restore only needs the brokers' StatefulSet, which it creates their volumes from. If another
+/// document is unreadable, this returns the rest with a warning.
+fn read_manifest(
+    manifest: &str,
+    stateful_set: &str,
+) -> Result<(RenderedRelease, Option<Text>), Unreadable> {
+    let unreadable = match RenderedRelease::parse(manifest) {
+        Ok(rendered) => return Ok((rendered, None)),
+        Err(unreadable) => unreadable,
+    };
+
+    let documents = manifest.split("\n---\n").filter_map(|it| RenderedRelease::parse(it).ok());
+    let objects: Vec<_> = documents.flat_map(|document| document.objects().to_vec()).collect();
+    if rendered_stateful_set(&objects, stateful_set).is_none() {
+        return Err(unreadable);
+    }
+
+    let warning = format!("only some objects were checked against the backup: {unreadable}");
+    Ok((RenderedRelease::new(objects)?, Some(warning.into())))
 }
 
 /// Finishes a restore whose volumes are already filled. The rest of the profile, such as user
@@ -185,4 +210,20 @@ fn count_existing(
     };
     let reply = context.tools.run(&inventory::query(&release.target, pod))?;
     Ok(Some(inventory::read(&reply).as_ref().map(LostMessages::of).unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_needs_the_stateful_set_to_be_readable() {
+        let manifest =
+            "a: b: c\n---\nkind: StatefulSet\nmetadata: {name: q}\nspec: {replicas: 3}\n";
+        let (rendered, warning) = read_manifest(manifest, "q").unwrap();
+        assert_eq!(rendered.objects().len(), 1);
+        assert!(warning.is_some());
+
+        assert!(read_manifest(&manifest.replace('3', "three"), "q").is_err());
+    }
 }

@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::helm::{self, record_secrets};
 use crate::kube::kubectl;
+use crate::kube::objects::Kind;
 use crate::kube::read::Query;
 use crate::live::failed_read::{FailedRead, Read};
 use crate::live::logs::LogReader;
@@ -134,7 +135,7 @@ fn used_secrets(snapshot: &Snapshot) -> Vec<String> {
     }
     secrets.extend(profile.users.iter().map(|user| user.secret().unwrap_or(&names.user_passwords)));
 
-    secrets.iter().map(|name| format!("secret/{name}")).collect()
+    secrets.iter().map(|name| Kind::Secret.named(name).to_string()).collect()
 }
 
 pub(super) fn warning(attachments: &[Attachment]) -> Option<&'static str> {

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use crate::helm::record::ReleaseRecord;
-use crate::system::yaml;
+use crate::kube::objects::manifest::Manifest;
 
 /// If the Secret is a release record, returns the revision's status, values and objects. Chart
 /// files and notes are omitted.
@@ -14,11 +14,17 @@ pub(super) fn unpack(secret: &Value) -> Option<Value> {
     let mut info = release["info"].clone();
     info.as_object_mut()?.remove("notes");
 
+    // Secrets can't be masked in a manifest that can't be read, so only the reason is stored.
+    let manifest = match Manifest::parse(record.manifest()) {
+        Ok(manifest) => Value::from(manifest.into_objects()),
+        Err(unreadable) => Value::from(unreadable.to_string()),
+    };
+
     Some(json!({
         "name": release["name"],
         "info": info,
         "chart": {"metadata": release["chart"]["metadata"]},
         "config": release["config"],
-        "manifest": yaml::parse_documents(record.manifest()),
+        "manifest": manifest,
     }))
 }

@@ -16,13 +16,13 @@ use crate::chart::{self, POLICY};
 use crate::context::Context;
 use crate::helm::manifest_diff::{ChangeKind, ManifestDiff, ObjectChange};
 use crate::helm::{self, hidden_values, hooks};
+use crate::kube::objects::manifest::{Manifest, Unreadable};
 use crate::live::preview::render::{chart_values, starts_in_parallel, template_call};
 use crate::live::state::ClusterState;
 use crate::profile::draft::{InitField, ProfileDraft};
 use crate::profile::{Profile, Release, remove};
 use crate::system::process::{CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
-use crate::system::yaml;
 
 const OTHER_CHART: &str =
     "--chart renders the release's own values differently; its files may have changed";
@@ -47,7 +47,7 @@ struct Stage {
 }
 
 /// The rendered chart, or Helm's error message.
-type Manifest = Result<String, String>;
+type Rendering = Result<String, String>;
 
 impl ComparisonInput<'_> {
     /// Compares the candidates with the original. Returns the index of the first one with the fewest
@@ -70,11 +70,11 @@ impl ComparisonInput<'_> {
                 return Ok((candidates.len() - 1, comparison));
             }
         };
-        let generated = ManifestDiff::between(&manifests[0], &manifests[1]).objects;
+        let generated = ManifestDiff::between(&manifests[0], &manifests[1])?.objects;
 
         let mut expected = &manifests[1];
         for (stage, manifest) in stages.into_iter().zip(&manifests[2..]) {
-            let objects = between(expected, manifest, &generated);
+            let objects = between(expected, manifest, &generated)?;
             comparison.deliberate.extend(RenderDifferences::new(stage.reason, objects));
             expected = manifest;
         }
@@ -111,7 +111,7 @@ impl ComparisonInput<'_> {
                 }
             };
 
-            match RenderDifferences::new(OTHER_VALUES, between(expected, &manifest, generated)) {
+            match RenderDifferences::new(OTHER_VALUES, between(expected, &manifest, generated)?) {
                 Some(differences) => results.push((differences.count(), index, differences)),
                 None => return Ok((index, None)),
             }
@@ -192,7 +192,7 @@ impl ComparisonInput<'_> {
     /// dry run.
     fn compare_with_deployed(&self, first: &str, again: &str) -> Result<Vec<ObjectChange>> {
         let deployed = &self.installation.manifest;
-        let offline = ManifestDiff::without_generated(deployed, first, again).objects;
+        let offline = ManifestDiff::without_generated(deployed, first, again)?.objects;
         if offline.is_empty() {
             return Ok(offline);
         }
@@ -209,12 +209,12 @@ impl ComparisonInput<'_> {
         }
 
         Ok(match manifests.as_slice() {
-            [first, again] => ManifestDiff::without_generated(deployed, first, again).objects,
+            [first, again] => ManifestDiff::without_generated(deployed, first, again)?.objects,
             _ => offline,
         })
     }
 
-    fn render(&self, all_values: Vec<Vec<StdinPart>>) -> Result<Vec<Manifest>> {
+    fn render(&self, all_values: Vec<Vec<StdinPart>>) -> Result<Vec<Rendering>> {
         let template =
             template_call(&self.context.cache()?, self.release, self.state, &Value::Null)?;
         let calls: Vec<CommandSpec> =
@@ -223,7 +223,7 @@ impl ComparisonInput<'_> {
         let mut manifests = Vec::new();
         for reply in self.context.tools.run_all_with_secrets(&calls, self.secrets) {
             manifests.push(match helm::read_template(&reply?) {
-                Ok(manifest) => Ok(without_hooks(manifest)),
+                Ok(manifest) => Ok(without_hooks(manifest)?),
                 Err(failure) => Err(failure.to_string()),
             });
         }
@@ -265,19 +265,23 @@ fn accumulate(
 }
 
 /// A release's manifest doesn't include hooks, but the output of `helm template` does.
-fn without_hooks(manifest: &str) -> String {
+fn without_hooks(manifest: &str) -> Result<String, Unreadable> {
     let mut kept = String::new();
-    for object in yaml::parse_documents(manifest) {
+    for object in Manifest::parse(manifest)?.objects() {
         if object["metadata"]["annotations"][hooks::ANNOTATION].is_null() {
             kept += &format!("---\n{object}\n");
         }
     }
-    kept
+    Ok(kept)
 }
 
 /// The differences, ignoring fields that the chart regenerates every time it's rendered.
-fn between(old: &str, new: &str, generated: &[ObjectChange]) -> Vec<ObjectChange> {
-    let mut changes = ManifestDiff::between(old, new).objects;
+fn between(
+    old: &str,
+    new: &str,
+    generated: &[ObjectChange],
+) -> Result<Vec<ObjectChange>, Unreadable> {
+    let mut changes = ManifestDiff::between(old, new)?.objects;
     for change in &mut changes {
         if let Some(random) = generated.iter().find(|random| random.object == change.object) {
             change
@@ -287,7 +291,7 @@ fn between(old: &str, new: &str, generated: &[ObjectChange]) -> Vec<ObjectChange
     }
 
     changes.retain(|change| change.what != ChangeKind::Changed || !change.fields.is_empty());
-    changes
+    Ok(changes)
 }
 
 fn not_compared(error: &str) -> RenderDifferences {

@@ -9,7 +9,6 @@ use crate::kube::objects::{self, SecretObject};
 use crate::profile::Profile;
 use crate::profile::draft::{InitField, SecretLink};
 use crate::system::secret::{Secret, SecretStore};
-use crate::system::yaml;
 use crate::text::printable::one_line;
 
 pub(super) struct FoundCredentials {
@@ -28,13 +27,13 @@ pub(super) fn find(installation: &Installation, bare: &Profile) -> FoundCredenti
         }
     }
 
-    let rendered = yaml::parse_documents(&installation.manifest);
+    let rendered = &installation.objects;
     let mut links = Vec::new();
 
     // A takeover can do without a link, because it also gets the credentials from the pods.
-    for link in named_secrets(installation, &bare.chart, &rendered).into_iter().flatten() {
+    for link in named_secrets(installation, &bare.chart, rendered).into_iter().flatten() {
         // A Secret from the chart doesn't exist before an install, so it can't be a source.
-        if let Some(object) = find_secret(&rendered, &link.name) {
+        if let Some(object) = find_secret(rendered, &link.name) {
             if let Some(secret) = read_key(object, &link.key) {
                 secrets.insert(link.kind, secret);
             }
@@ -50,8 +49,8 @@ pub(crate) fn require_readable(
     installation: &Installation,
     chart: &ChartRef,
 ) -> Result<(), Failure> {
-    let rendered = yaml::parse_documents(&installation.manifest);
-    for link in named_secrets(installation, chart, &rendered) {
+    let rendered = &installation.objects;
+    for link in named_secrets(installation, chart, rendered) {
         let SecretLink { kind, name, .. } = link?;
         let Some(creator) = rendered.iter().find(|it| creates_secret(it, &name)) else { continue };
 

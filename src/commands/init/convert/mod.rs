@@ -23,6 +23,8 @@ pub(crate) struct Installation {
     /// The given values merged with the chart's defaults.
     pub(super) all_values: Value,
     pub(super) manifest: String,
+    /// The objects in `manifest`.
+    pub(super) objects: Vec<Value>,
     /// The StatefulSet in `manifest`.
     pub(super) rendered: StatefulSet,
     /// The StatefulSet in the cluster. `None` for a command.

@@ -9,11 +9,11 @@ use crate::commands::init::convert::Installation;
 use crate::helm::value_flags::GivenValues;
 use crate::helm::{self, Revision};
 use crate::kube::kubectl;
+use crate::kube::objects::manifest::Manifest;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::system::process::{CommandOutput, CommandSpec};
-use crate::system::yaml;
 use crate::text::{Command, Text, shell};
 
 pub(crate) struct ReleaseSnapshot {
@@ -93,7 +93,7 @@ fn fetch_revision(
     let replies = run_all(tools, &calls)?;
 
     let manifest = helm::read_manifest(&replies[2])?;
-    let objects = yaml::parse_documents(&manifest);
+    let objects = Manifest::parse(&manifest)?.into_objects();
     let rendered = refusals::require_one_stateful_set(target, &revision.chart, &objects)?;
     let Some(live) = StatefulSet::find(live_sets, &rendered.metadata.name)? else {
         return Err(
@@ -107,6 +107,7 @@ fn fetch_revision(
         given: GivenValues::without_origins(helm::read_values(&replies[0])?),
         all_values: helm::read_values(&replies[1])?.into(),
         manifest,
+        objects,
         rendered,
         live: Some(live),
     };

@@ -89,7 +89,9 @@ pub(crate) fn require_one_stateful_set(
 ) -> Result<StatefulSet, Failure> {
     let release = &target.release;
     let is_own_chart = EmbeddedChart::from_title(chart) == Some(EmbeddedChart::Operator);
-    if !is_own_chart && manifest.iter().any(|object| object["kind"] == rabbitmq_cluster::KIND) {
+    if !is_own_chart
+        && manifest.iter().any(|object| objects::kind(object) == rabbitmq_cluster::KIND)
+    {
         let message = format!("`{release}` uses chart `{chart}`, which mqctl doesn't know");
         return Err(unsupported(target, message));
     }

@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::kube::annotations::PROFILE;
-use crate::kube::kubectl;
+use crate::kube::objects::SecretObject;
 use crate::kube::target::Target;
 use crate::live::observe::StateQuery;
 use crate::live::{Live, credentials};
@@ -30,11 +30,9 @@ use crate::system::secret::SecretStore;
 use crate::system::yaml;
 
 pub(super) fn fetch_record(context: &Context, target: &Target) -> Result<Option<String>> {
-    let secret = format!("secret/{}-mqctl-credentials", target.release);
-    let found = context.tools.read(&kubectl::get(target, &[secret])).require()?;
-    Ok(found
-        .iter()
-        .find_map(|secret| record::decode(secret["metadata"]["annotations"][PROFILE].as_str()?)))
+    let name = format!("{}-mqctl-credentials", target.release);
+    let secret = context.tools.api(target).get::<SecretObject>(&name).require()?;
+    Ok(secret.and_then(|secret| record::decode(secret.metadata.annotation(PROFILE)?)))
 }
 
 pub(super) fn run(

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::chart::ChartRef;
 use crate::kube::objects::Service;
 use crate::live::references;
-use crate::live::rendered::RenderedRelease;
+use crate::live::rendered::files_among;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::{Profile, Release};
 use crate::system::conf;
@@ -121,7 +121,7 @@ fn unseen_memory_limit(release: &Release, objects: &[Value]) -> Option<Gap> {
     let limit = set.template.spec.container(&release.names.container)?.resources.limit("memory")?;
     let bytes = parse_bytes(limit)?;
 
-    let files = RenderedRelease::new(objects.to_vec()).files(".conf");
+    let files = files_among(objects, ".conf");
     let configuration = files.iter().map(Secret::reveal).collect::<Vec<_>>().join("\n");
     let last = |key: &str| conf::settings(&configuration).filter(|line| line.key == key).last();
     let fits = last("vm_memory_high_watermark.absolute")

@@ -50,6 +50,12 @@ impl RenderingCheck {
             ObjectSource::Unreached(why) | ObjectSource::Refused(why) => (Vec::new(), Some(why)),
         };
 
+        let (revision, unrendered) = match RenderedRelease::new(objects) {
+            Ok(revision) => (revision, unrendered),
+            Err(unreadable) => (RenderedRelease::new(Vec::new())?, Some(unreadable.to_string())),
+        };
+        let objects = revision.objects().to_vec();
+
         let mut risks = if objects.is_empty() {
             Vec::from_iter(lint::images::of_image(&profile.image))
         } else {
@@ -57,7 +63,6 @@ impl RenderingCheck {
         };
         risks.extend(first_user::left_out(profile, state, &objects, secrets));
 
-        let revision = RenderedRelease::new(objects.clone());
         let refusal = ClosedPort::refusal(&ClosedPort::predict(release, &revision), profile);
         let unreachable = ports::of_chart(release, &revision);
         let too_large = record_size::require_storable(&profile.chart_values(), &objects).err();

@@ -94,7 +94,7 @@ impl Case<'_> {
         let plugins = ["auth_backend_ldap", "management", "mqtt", "peer_discovery_k8s", "web_mqtt"];
         let Draft { text, omissions } = draft(&Source {
             old: &old,
-            deployed: &RenderedRelease::parse(&manifest),
+            deployed: &RenderedRelease::parse(&manifest).unwrap(),
             claims: &[],
             version: "4.0.5",
             plugins: &plugins.map(|name| format!("rabbitmq_{name}")),
