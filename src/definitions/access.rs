@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::diff::tags;
+use super::exported::tags;
 use super::{DefinitionsDocument, KINDS, Kind};
 use crate::rabbitmq::connections::may_restrict;
 

@@ -7,8 +7,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::diff::{is_same, pairs, tags};
 use super::document::Index;
+use super::exported::{is_same, pairs, tags};
 use super::{Definitions, KINDS, Kind, access};
 use crate::rabbitmq::definitions::Identity;
 use crate::system::secret::detector::contains_secret;

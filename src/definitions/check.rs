@@ -9,7 +9,8 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::content::{invalid, parse, read_document};
-use super::faults::{self, Fault, Weight};
+use super::fault::{Fault, Weight};
+use super::faults;
 use super::harm::{CutOff, Harm};
 use super::{
     Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile, Import, KINDS, LeftOut,

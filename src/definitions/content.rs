@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use super::document::text_field;
 use super::harm::Harm;
 use super::queue_types::QueueTypes;
-use super::{DefinitionsDiff, DefinitionsDocument, ImportPurpose, LeftOut, diff, left_out};
+use super::{DefinitionsDiff, DefinitionsDocument, ImportPurpose, LeftOut, exported, left_out};
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Profile;
 use crate::system::input_file;
@@ -402,7 +402,7 @@ fn restore_objects(document: &mut DefinitionsDocument) {
     for (kind, pointer) in [("parameters", "/value/definition"), ("global_parameters", "/value")] {
         document.update(kind, &|entry| {
             let Some(value) = entry.pointer_mut(pointer) else { return };
-            let pairs = diff::pairs(value).filter(|pairs| !pairs.is_empty());
+            let pairs = exported::pairs(value).filter(|pairs| !pairs.is_empty());
             if let Some(object) = pairs.and_then(|pairs| serde_json::to_value(pairs).ok()) {
                 *value = object;
             }

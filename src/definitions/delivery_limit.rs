@@ -8,9 +8,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::document::text_field;
+use super::document::{entries, text_field, vhost_and_name};
 use super::limits::Policy;
-use super::queue_types::{entries, vhost_and_name};
 
 pub(crate) const KEY: &str = "delivery-limit";
 pub(crate) const VERY_LARGE: i64 = 1_000_000_000;

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::changes::{Change, ChangeKind};
 use super::document::text_field;
+use super::exported::{is_same, pairs, tags};
 use super::harm::{CutOff, Harm, PermissionChanges};
 use super::left_out::{is_built_in, restricts};
 use super::{Definitions, DefinitionsDocument, KINDS, Kind, OtherPasswords, access, limits};
@@ -355,13 +356,6 @@ fn plain_password_differs(desired: &Value, existing: &Value) -> bool {
         && !well_known_passwords::has_password(existing, None, password)
 }
 
-/// Returns a user's tags. Old exports use a comma-separated string instead of a list.
-pub(super) fn tags(user: &Value) -> BTreeSet<&str> {
-    let list = user["tags"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    let text = user["tags"].as_str().into_iter().flat_map(|tags| tags.split(','));
-    list.chain(text).map(str::trim).filter(|tag| !tag.is_empty()).collect()
-}
-
 /// Returns whether the file specifies a different default queue type for a virtual host. Nothing
 /// else is compared, because 4.3.6 resets the type when it imports an existing virtual host without
 /// one.
@@ -370,41 +364,6 @@ fn default_queue_type_differs(desired: &Value, existing: &Value) -> bool {
     // When the type is inherited from the broker, 4.0 exports it outside the metadata.
     let existing = existing["metadata"][KEY].as_str().or(existing[KEY].as_str());
     desired["metadata"][KEY].as_str().is_some_and(|desired| existing != Some(desired))
-}
-
-/// Compares a value from a file with its exported form.
-pub(super) fn is_same(value: &Value, exported: &Value) -> bool {
-    let (Some(fields), Some(exported_fields)) = (pairs(value), pairs(exported)) else {
-        return value == exported || is_exported_as(value, exported);
-    };
-    fields.len() == exported_fields.len()
-        && fields.iter().all(|(key, value)| {
-            exported_fields.get(key).is_some_and(|exported| is_same(value, exported))
-        })
-}
-
-/// Returns whether `rabbitmqctl` exports the value as this string. `[104, 105]` becomes "hi" on
-/// 4.3.6, and `null` becomes "null" on 3.10.
-fn is_exported_as(value: &Value, exported: &Value) -> bool {
-    let Some(text) = exported.as_str() else { return false };
-    *value == text.chars().map(u32::from).collect::<Value>() || (value.is_null() && text == "null")
-}
-
-/// Returns an object as a map. RabbitMQ stores an object as a list of pairs, and its CLI exports
-/// that list before 4.2.6.
-pub(super) fn pairs(value: &Value) -> Option<BTreeMap<&str, &Value>> {
-    fn pair(value: &Value) -> Option<(&str, &Value)> {
-        match value.as_array()?.as_slice() {
-            [key, value] => Some((key.as_str()?, value)),
-            _ => None,
-        }
-    }
-
-    match value {
-        Value::Object(map) => Some(map.iter().map(|(key, value)| (key.as_str(), value)).collect()),
-        Value::Array(list) => list.iter().map(pair).collect(),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

@@ -191,6 +191,14 @@ pub(super) fn text_field<'a>(entry: &'a Value, field: &str) -> &'a str {
     entry[field].as_str().unwrap_or_default()
 }
 
+pub(crate) fn vhost_and_name(entry: &Value) -> String {
+    format!("{} {}", text_field(entry, "vhost"), text_field(entry, "name"))
+}
+
+pub(crate) fn entries<'a>(definitions: &'a Map<String, Value>, kind: &str) -> &'a [Value] {
+    definitions.get(kind).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+}
+
 impl From<Map<String, Value>> for DefinitionsDocument {
     fn from(map: Map<String, Value>) -> Self {
         Self::from(&Value::Object(map))

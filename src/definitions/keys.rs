@@ -7,7 +7,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use serde_json::{Value, json};
 
-use super::faults::{Fault, Weight};
+use super::fault::{Fault, Weight};
 use super::pairs::Pairs;
 use super::{DefinitionsDocument, KINDS, Kind, known};
 use crate::system::yaml::sanitize;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use serde_json::Value;
 
-use super::diff::pairs;
 use super::document::text_field;
+use super::exported::pairs;
 use super::{DefinitionsDocument, KINDS};
 use crate::rabbitmq::users::GUEST;
 use crate::rabbitmq::{shovels, well_known_passwords};

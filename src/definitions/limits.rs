@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::diff::{is_same, pairs};
 use super::document::text_field;
+use super::exported::{is_same, pairs};
 use super::{Definitions, DefinitionsDocument, KINDS, Kind};
 use crate::rabbitmq::definitions::Identity;
 use crate::system::pattern::may_match;

@@ -17,6 +17,8 @@ pub mod content;
 pub(crate) mod delivery_limit;
 mod diff;
 mod document;
+mod exported;
+mod fault;
 mod faults;
 pub(crate) mod harm;
 mod keys;

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use super::delivery_limit;
-use super::document::text_field;
 use crate::chart::set;
+
+pub(crate) use super::document::{entries, vhost_and_name};
 
 /// Lets a client declare an existing quorum queue with `x-queue-type: classic`.
 pub const RELAXED_CHECKS: &str =
@@ -221,14 +222,6 @@ fn is_classic(queue: &Value) -> bool {
 
 fn is_convertible(queue: &Value) -> bool {
     is_classic(queue) && queue["durable"] != false && queue["auto_delete"] != true
-}
-
-pub(crate) fn vhost_and_name(entry: &Value) -> String {
-    format!("{} {}", text_field(entry, "vhost"), text_field(entry, "name"))
-}
-
-pub(crate) fn entries<'a>(definitions: &'a Map<String, Value>, kind: &str) -> &'a [Value] {
-    definitions.get(kind).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
 fn entries_mut<'a>(definitions: &'a mut Map<String, Value>, kind: &str) -> &'a mut [Value] {

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, HashSet};
 
 use serde_json::Value;
 
-use super::diff::{self, has_same_properties};
+use super::diff::has_same_properties;
 use super::document::text_field;
+use super::exported::{pairs, tags};
 use super::left_out::{ImportFilter, ImportPurpose, Reason, is_built_in, qualified_name};
 use super::{Definitions, DefinitionsDocument, KINDS, Kind};
 use crate::profile::Profile;
@@ -54,7 +55,7 @@ impl Kind {
     /// Arguments are part of the identity only for bindings.
     pub(super) fn identify(&self, entry: &Value) -> Identity {
         let arguments = match self.key {
-            "bindings" => diff::pairs(&entry["arguments"]).unwrap_or_default(),
+            "bindings" => pairs(&entry["arguments"]).unwrap_or_default(),
             _ => BTreeMap::new(),
         };
         Identity {
@@ -119,7 +120,7 @@ impl<'a> Protected<'a> {
         // Users that were removed from `users` are left for `upgrade` to delete.
         let mut users: HashSet<String> = exported
             .entries("users")
-            .filter(|user| diff::tags(user).iter().any(|tag| tag.starts_with("mqctl:")))
+            .filter(|user| tags(user).iter().any(|tag| tag.starts_with("mqctl:")))
             .filter_map(|user| Some(user["name"].as_str()?.to_owned()))
             .collect();
         users.insert(own_user.clone());
@@ -171,7 +172,6 @@ fn belongs_to_connection(entry: &Value) -> bool {
     let name = text_field(entry, "name");
     entry["auto_delete"] == true
         || entry["durable"] == false
-        || diff::pairs(&entry["arguments"])
-            .is_some_and(|arguments| arguments.contains_key("x-expires"))
+        || pairs(&entry["arguments"]).is_some_and(|arguments| arguments.contains_key("x-expires"))
         || PLUGIN_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }

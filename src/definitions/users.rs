@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::document::text_field;
-use super::faults::{Fault, Weight};
+use super::fault::{Fault, Weight};
 use crate::rabbitmq::well_known_passwords::{self, HashFault};
 use crate::system::secret::placeholder;
 use crate::text::Command;

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::schema::{DNS_NAME, NOT_BLANK};
+use super::patterns::{DNS_NAME, NOT_BLANK};
 use crate::system::parse_error::ParseError;
 use crate::text::printable::is_harmless;
 

@@ -43,6 +43,7 @@ pub mod helm;
 pub(crate) mod listeners;
 pub mod misread;
 pub mod parse;
+mod patterns;
 pub(crate) mod ports;
 mod rehearsal;
 mod release;

@@ -2,31 +2,15 @@
 //! doc comments become descriptions, and `schemars` attributes supply limits, defaults and
 //! examples. This module adds the cross-field rules.
 
+use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
-use schemars::{JsonSchema, Schema};
 use serde_json::{Value, json};
 
+use super::patterns::{LOCAL_CHART, remote_chart};
 use super::validate::MAX_REPLICAS;
 use super::validate::raw::RawProfile;
-use crate::chart::{self, ChartFamily, ChartRef};
-
-// Patterns shared by several fields.
-pub(super) const DNS_NAME: &str =
-    r"^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$";
-pub(super) const DNS_LABEL: &str = "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$";
-pub(super) const FILE_PATH: &str = "^[^~]";
-pub(super) const NOT_BLANK: &str = r"\S";
-pub(super) const USERNAME: &str = "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$";
-
-// The three forms of `chart.ref`.
-pub(super) const EMBEDDED_CHART: &str = "^(builtin|operator)$";
-pub(super) const LOCAL_CHART: &str = r"^\.{0,2}/";
-pub(super) fn remote_chart() -> String {
-    const WORD: &str = "[A-Za-z0-9][A-Za-z0-9._-]*";
-    let short = ChartFamily::short_references().collect::<Vec<_>>().join("|");
-    format!("^({short}|{WORD}/{WORD}|oci://{WORD}(:[0-9]{{1,5}})?(/{WORD})+)$")
-}
+use crate::chart::{self, ChartRef};
 
 const EXACT_VERSION: &str =
     r"^v?(0|[1-9]\d*)(\.(0|[1-9]\d*)){2}(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?$";
@@ -46,15 +30,6 @@ pub fn schema() -> Value {
     let required = schema.as_object_mut().and_then(|keywords| keywords.remove("required"));
     schema["anyOf"] = json!([{"required": required}, {"required": ["extends"]}]);
     schema
-}
-
-/// The keys of `T` in declaration order, which is how messages list them.
-pub(super) fn keys_of<T: JsonSchema>() -> Vec<String> {
-    // `properties` is sorted by name, but `required` isn't, and a serialization schema requires
-    // every field, even an `Option`.
-    let generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
-    let mut schema = generator.into_root_schema_for::<T>();
-    serde_json::from_value(schema.remove("required").unwrap_or_default()).unwrap_or_default()
 }
 
 /// Strips Rust-specific artifacts from a subschema.
@@ -160,15 +135,4 @@ fn expose_rules() -> Value {
 fn has_value(key: &str, value: impl Into<Value>) -> Value {
     let value: Value = value.into();
     json!({"type": "object", "required": [key], "properties": {key: {"const": value}}})
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::profile::exposure::Exposure;
-
-    #[test]
-    fn lists_keys_in_the_order_of_the_fields() {
-        assert_eq!(keys_of::<Exposure>(), ["type", "ip", "ports", "sourceRanges", "annotations"]);
-    }
 }

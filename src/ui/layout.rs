@@ -1,6 +1,8 @@
 //! Fits a page to the terminal width without dropping any words. Anything meant to be copied stays
 //! usable: a long command is continued with backslashes, and a URL or setting stays on one line.
 
+use std::fmt;
+
 use clap::builder::styling::{self, AnsiColor};
 use textwrap::core::display_width;
 
@@ -157,6 +159,12 @@ impl Layout {
 
         let body = line.split_off(body_start);
         (line, body)
+    }
+}
+
+impl fmt::Display for Page {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&Layout::PLAIN.render(self))
     }
 }
 

@@ -1,10 +1,8 @@
 //! A human-readable page of lines, tables and diffs. It keeps its structure, so it can be wrapped
 //! for a narrow terminal, and a name from the cluster can never inject a line.
 
-use std::fmt;
 use std::ops::Range;
 
-use super::layout::Layout;
 use crate::text::printable::printable;
 use crate::text::{Style, Text, text};
 
@@ -210,11 +208,5 @@ impl From<Text> for Page {
 impl From<Table> for Page {
     fn from(table: Table) -> Self {
         Self { blocks: vec![Block::Table(table)] }
-    }
-}
-
-impl fmt::Display for Page {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&Layout::PLAIN.render(self))
     }
 }

@@ -6,14 +6,13 @@ use schemars::JsonSchema;
 use semver::Version;
 use serde_json::Value;
 
-use super::raw::RawProfile;
 use super::section::{Expected, Section};
 use crate::chart::{
     BUILTIN_VERSION, ChartFamily, ChartLocation, ChartMetadata, ChartRef, ChartRequest,
     EmbeddedChart, ExportedChart, ExternalChart, LookupError, reference,
 };
 use crate::profile::errors::Diagnostics;
-use crate::profile::schema::{EMBEDDED_CHART, LOCAL_CHART, NOT_BLANK, remote_chart};
+use crate::profile::patterns::{EMBEDDED_CHART, LOCAL_CHART, NOT_BLANK, remote_chart};
 use crate::system::yaml::sanitize;
 
 const REF: [&str; 2] = ["chart", "ref"];
@@ -76,21 +75,22 @@ pub(super) struct ResolvedChart {
 
 /// Determines which chart the profile at `path` uses.
 pub(super) fn resolve(
-    file: &RawProfile,
+    written: &RawChart<'_>,
+    has_image: bool,
     path: &Path,
     lookup: ChartLookupFn<'_>,
     errors: &mut Diagnostics,
 ) -> Option<ResolvedChart> {
-    let has_dialect = file.chart.dialect.is_some();
-    let declared = file.chart.dialect.and_then(|word| parse_dialect(word, errors));
+    let has_dialect = written.dialect.is_some();
+    let declared = written.dialect.and_then(|word| parse_dialect(word, errors));
 
-    let reference = file.chart.reference.unwrap_or(DEFAULT_REFERENCE);
+    let reference = written.reference.unwrap_or(DEFAULT_REFERENCE);
     if let Some(embedded) = EmbeddedChart::from_reference(reference) {
         if has_dialect {
             errors.at_value(&DIALECT, "the built-in chart has no dialect; remove this key");
         }
-        if !file.chart.version.is_some_and(is_earlier_builtin) {
-            require_version(file, BUILTIN_VERSION, errors);
+        if !written.version.is_some_and(is_earlier_builtin) {
+            require_version(written, BUILTIN_VERSION, errors);
         }
         return Some(ResolvedChart { chart: ChartRef::Builtin, embedded, exported: None });
     }
@@ -107,13 +107,13 @@ pub(super) fn resolve(
     // until after the lookup.
     let may_be_exported = !has_dialect && !location.is_remote() && !location.is_packed();
     if !may_be_exported {
-        require_image(file, errors);
+        require_image(has_image, errors);
     }
 
     let location = match location {
         ChartLocation::Local(chart) => ChartLocation::Local(join_to_dir(path, &chart)),
         remote @ ChartLocation::Remote(_) => {
-            require_exact_version(file, errors)?;
+            require_exact_version(written, errors)?;
             remote
         }
     };
@@ -121,9 +121,9 @@ pub(super) fn resolve(
         return None;
     }
 
-    let resolved = identify(file, location, declared, lookup, errors);
+    let resolved = identify(written, location, declared, lookup, errors);
     if may_be_exported && resolved.as_ref().is_none_or(|resolved| resolved.exported.is_none()) {
-        require_image(file, errors);
+        require_image(has_image, errors);
     }
     resolved
 }
@@ -142,8 +142,8 @@ fn is_earlier_builtin(version: &str) -> bool {
     }
 }
 
-fn require_version(file: &RawProfile, actual: &str, errors: &mut Diagnostics) {
-    if let Some(version) = file.chart.version
+fn require_version(written: &RawChart<'_>, actual: &str, errors: &mut Diagnostics) {
+    if let Some(version) = written.version
         && version != actual
     {
         let text = format!("the chart is version {actual}, not `{}`", sanitize(version));
@@ -152,8 +152,8 @@ fn require_version(file: &RawProfile, actual: &str, errors: &mut Diagnostics) {
 }
 
 /// A remote chart must be pinned, so that every run uses the same version.
-fn require_exact_version(file: &RawProfile, errors: &mut Diagnostics) -> Option<()> {
-    match file.chart.version {
+fn require_exact_version(written: &RawChart<'_>, errors: &mut Diagnostics) -> Option<()> {
+    match written.version {
         Some(version) if reference::is_exact(version) => return Some(()),
         Some(range) => {
             let text =
@@ -186,20 +186,20 @@ fn known_dialects() -> String {
 
 /// Identifies the chart as either a copy of the built-in chart or a member of a known family.
 fn identify(
-    file: &RawProfile,
+    written: &RawChart<'_>,
     location: ChartLocation,
     declared: Option<ChartFamily>,
     lookup: ChartLookupFn<'_>,
     errors: &mut Diagnostics,
 ) -> Option<ResolvedChart> {
     let request = ChartRequest {
-        inferred: location.infer_metadata(file.chart.version, declared),
+        inferred: location.infer_metadata(written.version, declared),
         location,
-        version: file.chart.version.map(str::to_owned),
+        version: written.version.map(str::to_owned),
         declared,
     };
     let metadata = look_up(&request, lookup, errors)?;
-    require_version(file, &metadata.version, errors);
+    require_version(written, &metadata.version, errors);
 
     if declared.is_none()
         && let Some(digest) = metadata.exported_digest
@@ -268,9 +268,8 @@ fn look_up(
 
 /// An external chart needs an explicit image, since it may expect a different layout than the
 /// built-in chart's default. `version` also selects an image, and is checked separately.
-fn require_image(file: &RawProfile, errors: &mut Diagnostics) {
-    let has_image = file.image.repository.is_some() && file.image.tag.is_some();
-    if !has_image && file.version_tag.is_none() {
+fn require_image(has_image: bool, errors: &mut Diagnostics) {
+    if !has_image {
         let text = "missing `repository` or `tag`; specify an image that works with this chart";
         errors.at_value(&["image"], text);
     }

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use schemars::JsonSchema;
 
-use super::section::{Expected, Section};
+use super::section::{Expected, Section, keys_of};
 use crate::profile::errors::Diagnostics;
-use crate::profile::schema::{DNS_NAME, FILE_PATH, USERNAME, keys_of};
+use crate::profile::patterns::{DNS_NAME, FILE_PATH, USERNAME};
 use crate::profile::{Credentials, SecretSource};
 use crate::system::dns_names::{is_dns_name, is_name_char};
 

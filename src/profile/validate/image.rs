@@ -2,7 +2,6 @@
 
 use schemars::JsonSchema;
 
-use super::raw::RawProfile;
 use super::section::{Expected, Section};
 use crate::profile::Image;
 use crate::profile::errors::Diagnostics;
@@ -35,14 +34,18 @@ impl<'a> RawImage<'a> {
 }
 
 /// The image specified by `image` and `version`, with defaults for missing keys.
-pub(super) fn check(file: &RawProfile, errors: &mut Diagnostics) -> Image {
-    let repository = file.image.repository.unwrap_or(Image::REPOSITORY);
+pub(super) fn check(
+    image: &RawImage<'_>,
+    version_tag: Option<&str>,
+    errors: &mut Diagnostics,
+) -> Image {
+    let repository = image.repository.unwrap_or(Image::REPOSITORY);
     if let Err(advice) = check_repository(repository) {
         let text = format!("{advice}, found `{}`", sanitize(repository));
         errors.at_value(&["image", "repository"], text);
     }
 
-    let tag = file.image.tag.or(file.version_tag.as_deref()).unwrap_or(Image::TAG);
+    let tag = image.tag.or(version_tag).unwrap_or(Image::TAG);
     if !is_valid_tag(tag) {
         let text = format!("expected a tag such as {}, found `{}`", Image::TAG, sanitize(tag));
         errors.at_value(&["image", "tag"], text);

@@ -9,7 +9,6 @@
 use std::collections::HashSet;
 use std::sync::LazyLock;
 
-use super::raw::RawProfile;
 use crate::profile::errors::Diagnostics;
 use crate::profile::{Image, Profile, Warning};
 use crate::rabbitmq::versions::{NEWEST_KNOWN, NEWEST_TESTED, Series};
@@ -70,11 +69,12 @@ pub(super) fn check_configuration(text: &str, tag: &str, errors: &mut Diagnostic
     }
 }
 
-pub(super) fn warnings(file: &RawProfile, image: &Image) -> Vec<Warning> {
+pub(super) fn warnings(profile: &Profile, configuration: &str, enabled: &[&str]) -> Vec<Warning> {
+    let image = &profile.image;
     let is_newer = is_newer_than_lists(&image.tag);
 
     let mut warnings = Vec::new();
-    for line in setting_lines(file.configuration.unwrap_or_default()) {
+    for line in setting_lines(configuration) {
         // A line ending in `=` could be a base64-encoded secret.
         if !line.ends_with('=')
             && let Some(key) = unknown_key(line)
@@ -94,7 +94,7 @@ pub(super) fn warnings(file: &RawProfile, image: &Image) -> Vec<Warning> {
         return warnings;
     }
 
-    for &plugin in &file.plugins {
+    for &plugin in enabled {
         if !plugins::is_bundled(plugin) {
             let text = if is_newer {
                 format!("unknown plugin `{plugin}`; make sure that the image includes it")
@@ -108,7 +108,7 @@ pub(super) fn warnings(file: &RawProfile, image: &Image) -> Vec<Warning> {
     if let Some(series) = Series::parse(&image.tag)
         && series > NEWEST_KNOWN
     {
-        let field = if file.version_tag.is_some() { "version" } else { "image.tag" };
+        let field = if profile.has_version { "version" } else { "image.tag" };
         let text = format!(
             "this version of mqctl knows RabbitMQ up to {NEWEST_KNOWN}; check that {series} exists, \
              and read its release notes"

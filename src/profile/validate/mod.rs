@@ -19,12 +19,13 @@ use chart::{ChartLookupFn, ResolvedChart};
 use raw::{RawProfile, RawStorage};
 use settings::ProfileSettings;
 
-pub(super) use users::read_users;
+pub(super) use raw::read_users;
 
 mod backup;
 pub(crate) mod chart;
 pub(crate) mod credentials;
 mod expose;
+mod guesses;
 pub(super) mod image;
 mod image_layout;
 pub(super) mod known_names;
@@ -65,7 +66,7 @@ pub(super) fn check(
         report_missing("namespace", "rabbitmq", errors);
     }
     let context = file.context.and_then(|text| check_context(text, errors));
-    let image = image::check(file, errors);
+    let image = image::check(&file.image, file.version_tag.as_deref(), errors);
     let has_external_chart =
         file.chart.reference.is_some_and(|chart| EmbeddedChart::from_reference(chart).is_none());
     let replicas = file.replicas.unwrap_or(DEFAULT_REPLICAS);
@@ -74,7 +75,8 @@ pub(super) fn check(
     let credentials = file.credentials.check(errors);
 
     // Resolve the chart after these fields, so that Helm isn't run for an invalid profile.
-    let ResolvedChart { chart, embedded, exported } = chart::resolve(file, path, lookup, errors)?;
+    let ResolvedChart { chart, embedded, exported } =
+        chart::resolve(&file.chart, file.has_image(), path, lookup, errors)?;
     image_layout::check_image(&image, &chart, errors);
     shortcuts::check_version(file, &chart, errors);
 
@@ -246,7 +248,11 @@ fn warnings(file: &RawProfile, profile: &Profile) -> Vec<Warning> {
     warnings.extend(dropped_plugins(profile));
     warnings.extend(default_queue_type::mqtt_warning(profile));
     warnings.extend(listeners::warnings(profile));
-    warnings.extend(known_names::warnings(file, &profile.image));
+    warnings.extend(known_names::warnings(
+        profile,
+        file.configuration.unwrap_or_default(),
+        &file.plugins,
+    ));
     warnings.extend(known_names::moved_key_warnings(profile));
     warnings
 }

@@ -5,6 +5,7 @@
 //! validation are defined in their own modules.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -14,22 +15,38 @@ use super::backup;
 use super::chart::RawChart;
 use super::credentials::RawCredentials;
 use super::image::RawImage;
-use super::section::{Expected, Section};
+use super::known_names::plugin_error;
+use super::section::{Expected, Section, keys_of};
 use super::tls::RawTls;
 use super::users::RawUser;
-use super::{DEFAULT_REPLICAS, MAX_EXTERNAL_REPLICAS, expose, shortcuts, users};
+use super::{DEFAULT_REPLICAS, MAX_EXTERNAL_REPLICAS, expose, users};
 use crate::profile::backup::BackupSettings;
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::Diagnostics;
 use crate::profile::exemptions::Exemptions;
 use crate::profile::exposure::Exposure;
-use crate::profile::schema::{DNS_LABEL, DNS_NAME, EMBEDDED_CHART, FILE_PATH, NOT_BLANK};
+use crate::profile::patterns::{DNS_LABEL, DNS_NAME, EMBEDDED_CHART, FILE_PATH, NOT_BLANK};
+use crate::profile::shortcuts::is_version;
 use crate::profile::{FORMAT, Storage, Timeouts};
 use crate::rabbitmq::users::ApplicationUser;
 use crate::system::dns_names::{DnsLabel, ReleaseName};
 use crate::system::parse_error::ParseError;
 use crate::system::units;
 use crate::system::yaml::Document;
+
+static TOP_KEYS: LazyLock<Vec<String>> = LazyLock::new(keys_of::<RawProfile>);
+
+/// Used to suggest the right section when one of these keys appears at the top level.
+static SECTION_KEYS: LazyLock<[(&str, Vec<String>); 6]> = LazyLock::new(|| {
+    [
+        ("chart", keys_of::<RawChart>()),
+        ("image", keys_of::<RawImage>()),
+        ("storage", keys_of::<RawStorage>()),
+        ("credentials", keys_of::<RawCredentials>()),
+        ("expose", keys_of::<Exposure>()),
+        ("timeouts", keys_of::<Timeouts>()),
+    ]
+});
 
 /// A RabbitMQ cluster on Kubernetes. A profile never contains secrets, only their sources.
 #[derive(JsonSchema)]
@@ -171,11 +188,11 @@ impl<'a> RawProfile<'a> {
             Expected::Form("rabbitmq.conf lines under `configuration: |`");
         const QUEUE_TYPE: Expected<'_> = Expected::Form(default_queue_type::EXPECTED);
 
-        let top = Section::top(document, errors);
+        let top = top_section(document, errors);
         let image = RawImage::read(&top, errors);
-        let version_tag = shortcuts::read_version_tag(&top, errors);
+        let version_tag = read_version_tag(&top, errors);
         let tag = image.tag.or(version_tag.as_deref()).unwrap_or_default();
-        let plugins = shortcuts::read_plugins(&top, tag, errors);
+        let plugins = read_plugins(&top, tag, errors);
 
         Self {
             format: top.integer("format", errors),
@@ -205,6 +222,19 @@ impl<'a> RawProfile<'a> {
             backup: backup::read(&top, path, errors),
         }
     }
+
+    /// Whether the file names a whole image, instead of relying on the defaults.
+    pub(super) fn has_image(&self) -> bool {
+        (self.image.repository.is_some() && self.image.tag.is_some()) || self.version_tag.is_some()
+    }
+}
+
+pub(crate) fn read_users(document: &Document, errors: &mut Diagnostics) -> Vec<ApplicationUser> {
+    users::read(&top_section(document, errors), errors)
+}
+
+fn top_section<'a>(document: &'a Document, errors: &mut Diagnostics) -> Section<'a> {
+    Section::top(document, &TOP_KEYS, &*SECTION_KEYS, errors)
 }
 
 #[derive(JsonSchema)]
@@ -243,6 +273,34 @@ impl<'a> RawStorage<'a> {
             size: section.text("size", Expected::Form("a size such as 8Gi"), errors),
         }
     }
+}
+
+/// The official image tag that `version` expands to.
+fn read_version_tag(top: &Section<'_>, errors: &mut Diagnostics) -> Option<String> {
+    const EXPECTED: &str = "a full RabbitMQ version such as 4.3.8";
+
+    let parse = |text: &str| {
+        if is_version(text) {
+            Ok(format!("{text}-management"))
+        } else {
+            Err(ParseError(EXPECTED.to_owned()))
+        }
+    };
+    top.parsed("version", Expected::Form(EXPECTED), parse, errors)
+}
+
+fn read_plugins<'a>(top: &Section<'a>, tag: &str, errors: &mut Diagnostics) -> Vec<&'a str> {
+    let names = top.words("plugins", errors).unwrap_or_default();
+
+    let mut plugins = Vec::new();
+    for (index, name) in names.into_iter().enumerate() {
+        if let Some(text) = plugin_error(name, tag) {
+            errors.at_value(&["plugins", &index.to_string()], text);
+        } else if !plugins.contains(&name) {
+            plugins.push(name);
+        }
+    }
+    plugins
 }
 
 fn read_timeouts(top: &Section<'_>, errors: &mut Diagnostics) -> Timeouts {

@@ -16,7 +16,7 @@ const LINK_SECRET: &str = "mqctl sets this key itself; to use your Secret, set \
      `credentials.password` or `credentials.erlangCookie` to `{secret: {name: NAME, key: KEY}}`";
 
 /// What happens to a value at a reserved key.
-enum Verdict {
+enum Treatment {
     /// It's passed to the chart.
     Honored,
     /// It's dropped, because the result is the same without it.
@@ -45,9 +45,9 @@ pub(super) fn check(
     for (path, verdict) in verdicts {
         let in_profile = [&["values"], &path[..]].concat();
         match verdict {
-            Verdict::Redundant => remove(&mut values, &path),
-            Verdict::Rejected(why) if !errors.has(&in_profile) => errors.at_key(&in_profile, why),
-            Verdict::Rejected(_) | Verdict::Honored => {}
+            Treatment::Redundant => remove(&mut values, &path),
+            Treatment::Rejected(why) if !errors.has(&in_profile) => errors.at_key(&in_profile, why),
+            Treatment::Rejected(_) | Treatment::Honored => {}
         }
     }
     values
@@ -62,14 +62,14 @@ struct Fields<'a> {
 }
 
 impl Fields<'_> {
-    fn builtin_verdicts(&self, values: &Map<String, Value>) -> Vec<(Vec<&str>, Verdict)> {
+    fn builtin_verdicts(&self, values: &Map<String, Value>) -> Vec<(Vec<&str>, Treatment)> {
         let mut verdicts = Vec::new();
         for (path, field) in self.chart.own_values() {
             let Some(value) = chart::find_in(values, &path) else { continue };
 
             // The default `credentials` section names no Secret, and has the keys that mqctl uses.
             let verdict = if field == "credentials" && self.chart.contents().has(&path, value) {
-                Verdict::Redundant
+                Treatment::Redundant
             } else {
                 self.compare(field, value)
             };
@@ -82,13 +82,13 @@ impl Fields<'_> {
         &self,
         external: &'c ExternalChart,
         values: &Map<String, Value>,
-    ) -> Vec<(Vec<&'c str>, Verdict)> {
+    ) -> Vec<(Vec<&'c str>, Treatment)> {
         let mut verdicts = Vec::new();
         for (path, field) in external.profile_values() {
             if let Some(value) = chart::find_in(values, &path) {
                 verdicts.push((path, self.of_mapped(external.family, field, value)));
             } else if let Some(parent) = overwritten_parent(values, &path) {
-                verdicts.push((parent, Verdict::Rejected("the chart expects a mapping".into())));
+                verdicts.push((parent, Treatment::Rejected("the chart expects a mapping".into())));
             }
         }
 
@@ -104,20 +104,20 @@ impl Fields<'_> {
         if let Some(path) = chart::find_in(values, &mount).and_then(Value::as_str)
             && path.contains(['{', '(', '$'])
         {
-            verdicts.push((mount.to_vec(), Verdict::Rejected("expected a literal path".into())));
+            verdicts.push((mount.to_vec(), Treatment::Rejected("expected a literal path".into())));
         }
 
         // groundhog2k's chart has no global registry.
         if self.image_name.is_redirected && external.family != ChartFamily::Groundhog2k {
             let why = "this would replace the registry in `image.repository`; make them match, or \
                        keep only one of them";
-            verdicts.push((GLOBAL_REGISTRY.to_vec(), Verdict::Rejected(why.to_owned())));
+            verdicts.push((GLOBAL_REGISTRY.to_vec(), Treatment::Rejected(why.to_owned())));
         }
         verdicts
     }
 
     /// Judges a value that mqctl sets from a profile field.
-    fn of_mapped(&self, family: ChartFamily, field: ProfileField, value: &Value) -> Verdict {
+    fn of_mapped(&self, family: ChartFamily, field: ProfileField, value: &Value) -> Treatment {
         let ImageName { registry, repository, .. } = &self.image_name;
         let short_repository = repository.strip_prefix("library/").unwrap_or(repository);
 
@@ -126,48 +126,48 @@ impl Fields<'_> {
             && self.file.storage.class.is_none();
 
         match field {
-            _ if chart::is_empty(value) => Verdict::Redundant,
-            ProfileField::Class if takes_dash && value == "-" => Verdict::Honored,
-            ProfileField::Registry if value == registry => Verdict::Redundant,
+            _ if chart::is_empty(value) => Treatment::Redundant,
+            ProfileField::Class if takes_dash && value == "-" => Treatment::Honored,
+            ProfileField::Registry if value == registry => Treatment::Redundant,
             ProfileField::Repository if value == repository || value == short_repository => {
-                Verdict::Redundant
+                Treatment::Redundant
             }
             // The chart's other images may need this even if the broker's doesn't.
             ProfileField::AllowAnyImage if *value == true || self.image_name.is_from_bitnami() => {
-                Verdict::Honored
+                Treatment::Honored
             }
-            ProfileField::AllowAnyImage => Verdict::Rejected(
+            ProfileField::AllowAnyImage => Treatment::Rejected(
                 "the chart would refuse the image in `image.repository`; delete this key".into(),
             ),
-            ProfileField::SecretKey(key) if value == key => Verdict::Redundant,
+            ProfileField::SecretKey(key) if value == key => Treatment::Redundant,
             ProfileField::Secret | ProfileField::SecretKey(_) => {
-                Verdict::Rejected(LINK_SECRET.to_owned())
+                Treatment::Rejected(LINK_SECRET.to_owned())
             }
             _ => self.compare(field.field(), value),
         }
     }
 
     /// Judges a value for which mqctl normally leaves the chart's default in place.
-    fn of_reserved(&self, path: &[&str], value: &Value, why: &str) -> Verdict {
+    fn of_reserved(&self, path: &[&str], value: &Value, why: &str) -> Treatment {
         let repeats_namespace = path == ["namespaceOverride"]
             && self.file.namespace.as_ref().is_some_and(|namespace| value == namespace.as_str());
         if repeats_namespace || self.chart.contents().is_default(path, value) {
-            return Verdict::Redundant;
+            return Treatment::Redundant;
         }
 
         // Templates in other values may need the password, although the pods read it from mqctl's
         // Secret.
         let mut credentials = self.chart.credential_values().into_iter();
         if credentials.any(|(other, secret)| other == path && *value == reference(secret.key())) {
-            return Verdict::Honored;
+            return Treatment::Honored;
         }
 
-        Verdict::Rejected(why.to_owned())
+        Treatment::Rejected(why.to_owned())
     }
 
     /// Compares a value with a profile field, or with mqctl's default for that field. The chart's
     /// default is irrelevant, since mqctl replaces it.
-    fn compare(&self, field: &str, value: &Value) -> Verdict {
+    fn compare(&self, field: &str, value: &Value) -> Treatment {
         let RawProfile { replicas, storage, credentials, .. } = self.file;
         let effective: Value = match field {
             "image.repository" => self.image.repository.as_str().into(),
@@ -180,9 +180,9 @@ impl Fields<'_> {
         };
 
         if chart::is_empty(value) || *value == effective {
-            return Verdict::Redundant;
+            return Treatment::Redundant;
         }
-        Verdict::Rejected(format!("mqctl sets this key itself; use `{field}`"))
+        Treatment::Rejected(format!("mqctl sets this key itself; use `{field}`"))
     }
 }
 

@@ -2,37 +2,16 @@
 //! `None`, so that the caller can keep going and find the remaining errors.
 
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 
 use schemars::JsonSchema;
+use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value};
 
-use super::chart::RawChart;
-use super::credentials::RawCredentials;
-use super::image::RawImage;
-use super::raw::{RawProfile, RawStorage};
-use super::shortcuts::line_for_guess;
+use super::guesses::line_for_guess;
 use crate::chart::builtin_contents;
-use crate::profile::Timeouts;
 use crate::profile::errors::{Diagnostics, nearest};
-use crate::profile::exposure::Exposure;
-use crate::profile::schema::keys_of;
 use crate::system::parse_error::ParseError;
 use crate::system::yaml::{self, Document};
-
-static TOP_KEYS: LazyLock<Vec<String>> = LazyLock::new(keys_of::<RawProfile>);
-
-/// Used to suggest the right section when one of these keys appears at the top level.
-static SECTION_KEYS: LazyLock<[(&str, Vec<String>); 6]> = LazyLock::new(|| {
-    [
-        ("chart", keys_of::<RawChart>()),
-        ("image", keys_of::<RawImage>()),
-        ("storage", keys_of::<RawStorage>()),
-        ("credentials", keys_of::<RawCredentials>()),
-        ("expose", keys_of::<Exposure>()),
-        ("timeouts", keys_of::<Timeouts>()),
-    ]
-});
 
 /// How to describe the expected string when a value has the wrong type.
 #[derive(Clone, Copy)]
@@ -43,6 +22,9 @@ pub(super) enum Expected<'a> {
     Form(&'a str),
 }
 
+/// The name of each nested mapping, and its keys.
+type NestedKeys = [(&'static str, Vec<String>)];
+
 /// A mapping in the file.
 pub(super) struct Section<'a> {
     document: &'a Document,
@@ -52,10 +34,16 @@ pub(super) struct Section<'a> {
 }
 
 impl<'a> Section<'a> {
-    /// The whole file. Reports keys that [`RawProfile`] doesn't define.
-    pub(super) fn top(document: &'a Document, errors: &mut Diagnostics) -> Self {
+    /// The whole file. Reports keys that aren't `known`, and points out those that belong in a
+    /// `nested` mapping.
+    pub(super) fn top(
+        document: &'a Document,
+        known: &[String],
+        nested: &NestedKeys,
+        errors: &mut Diagnostics,
+    ) -> Self {
         let top = Self { document, path: Vec::new(), map: document.value.as_object() };
-        top.refuse_unknown_keys(TOP_KEYS.as_slice(), errors);
+        top.refuse_unknown_keys(known, nested, errors);
         top
     }
 
@@ -76,7 +64,7 @@ impl<'a> Section<'a> {
     ) -> Self {
         let map = self.mapping(key, errors);
         let section = Self { document: self.document, path: self.path(key), map };
-        section.refuse_unknown_keys(known, errors);
+        section.refuse_unknown_keys(known, &[], errors);
         section
     }
 
@@ -103,7 +91,7 @@ impl<'a> Section<'a> {
             let path = [&self.path(key)[..], &[&index]].concat();
             if item.is_object() {
                 let entry = Section { document: self.document, path, map: item.as_object() };
-                entry.refuse_unknown_keys(&known, errors);
+                entry.refuse_unknown_keys(&known, &[], errors);
                 read(&entry, errors);
             } else {
                 errors.at_value(&path, format!("expected a mapping with {}", known.join(", ")));
@@ -263,18 +251,23 @@ impl<'a> Section<'a> {
         labels
     }
 
-    fn refuse_unknown_keys(&self, known: &[impl AsRef<str>], errors: &mut Diagnostics) {
+    fn refuse_unknown_keys(
+        &self,
+        known: &[impl AsRef<str>],
+        nested: &NestedKeys,
+        errors: &mut Diagnostics,
+    ) {
         let Some(map) = self.map else { return };
 
         let known: Vec<&str> = known.iter().map(AsRef::as_ref).collect();
         for key in map.keys() {
             if !known.contains(&key.as_str()) && key != "<<" {
-                errors.at_key(&self.path(key), self.unknown_key_message(key, &known));
+                errors.at_key(&self.path(key), self.unknown_key_message(key, &known, nested));
             }
         }
     }
 
-    fn unknown_key_message(&self, key: &str, known: &[&str]) -> String {
+    fn unknown_key_message(&self, key: &str, known: &[&str], nested: &NestedKeys) -> String {
         let is_top = self.path.is_empty();
 
         if (is_top || self.path == ["resources"])
@@ -282,9 +275,8 @@ impl<'a> Section<'a> {
         {
             return format!("unknown key; try `{line}`");
         }
-        if is_top
-            && let Some((section, _)) =
-                SECTION_KEYS.iter().find(|(_, keys)| keys.iter().any(|inner| inner == key))
+        if let Some((section, _)) =
+            nested.iter().find(|(_, keys)| keys.iter().any(|inner| inner == key))
         {
             return format!("unknown key; did you mean `{section}.{key}`?");
         }
@@ -323,5 +315,25 @@ impl<'a> Section<'a> {
             Some(written) if !may_be_secret => format!("`{}`", yaml::sanitize(written)),
             _ => kind.to_owned(),
         }
+    }
+}
+
+/// The keys of `T` in declaration order, which is how messages list them.
+pub(super) fn keys_of<T: JsonSchema>() -> Vec<String> {
+    // `properties` is sorted by name, but `required` isn't, and a serialization schema requires
+    // every field, even an `Option`.
+    let generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
+    let mut schema = generator.into_root_schema_for::<T>();
+    serde_json::from_value(schema.remove("required").unwrap_or_default()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::profile::exposure::Exposure;
+
+    #[test]
+    fn lists_keys_in_the_order_of_the_fields() {
+        assert_eq!(keys_of::<Exposure>(), ["type", "ip", "ports", "sourceRanges", "annotations"]);
     }
 }

@@ -4,69 +4,14 @@
 
 use serde_json::{Map, Value, json};
 
-use super::known_names::plugin_error;
 use super::raw::RawProfile;
-use super::section::{Expected, Section};
 use super::tls::RawTls;
 use crate::chart::families::table::{Path, PluginFormat, ShortcutValues};
 use crate::chart::{self, ChartRef};
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::Diagnostics;
-use crate::profile::shortcuts::{Shortcut, is_version};
+use crate::profile::shortcuts::Shortcut;
 use crate::profile::tls::generated_secret;
-use crate::system::parse_error::ParseError;
-
-/// Keys that users tend to guess for common settings, and what to write instead.
-const GUESSES: [(&[&str], &str); 10] = [
-    (&["memory", "mem", "ram", "memorylimit", "limits"], "resources: {limits: {memory: 2Gi}}"),
-    (&["cpu", "cpus", "cores", "requests"], "resources: {requests: {cpu: 500m}}"),
-    (
-        &["mqtt", "protocols", "extraplugins", "additionalplugins", "enabledplugins"],
-        "plugins: [rabbitmq_mqtt]",
-    ),
-    (&["stomp"], "plugins: [rabbitmq_stomp]"),
-    (&["stream", "streams"], "plugins: [rabbitmq_stream]"),
-    (
-        &["config", "conf", "rabbitmqconf", "extraconfiguration", "additionalconfig"],
-        "configuration: \"KEY = VALUE\"",
-    ),
-    (&["ssl", "cert", "certificate", "amqps", "tlssecret"], "tls: {secret: NAME}"),
-    (&["rabbitmqversion", "appversion"], "version: 4.3.8"),
-    (&["disk", "volume", "persistence"], "storage: {size: 20Gi}"),
-    (&["nodes", "brokers", "replicacount"], "replicas: 3"),
-];
-
-/// The official image tag that `version` expands to.
-pub(super) fn read_version_tag(top: &Section<'_>, errors: &mut Diagnostics) -> Option<String> {
-    const EXPECTED: &str = "a full RabbitMQ version such as 4.3.8";
-
-    let parse = |text: &str| {
-        if is_version(text) {
-            Ok(format!("{text}-management"))
-        } else {
-            Err(ParseError(EXPECTED.to_owned()))
-        }
-    };
-    top.parsed("version", Expected::Form(EXPECTED), parse, errors)
-}
-
-pub(super) fn read_plugins<'a>(
-    top: &Section<'a>,
-    tag: &str,
-    errors: &mut Diagnostics,
-) -> Vec<&'a str> {
-    let names = top.words("plugins", errors).unwrap_or_default();
-
-    let mut plugins = Vec::new();
-    for (index, name) in names.into_iter().enumerate() {
-        if let Some(text) = plugin_error(name, tag) {
-            errors.at_value(&["plugins", &index.to_string()], text);
-        } else if !plugins.contains(&name) {
-            plugins.push(name);
-        }
-    }
-    plugins
-}
 
 /// Rejects `version` if the profile also sets an image tag, or if the chart doesn't run the
 /// official image.
@@ -232,10 +177,4 @@ pub(super) fn check_queue_type(
             "conflicts with `default_queue_type` in the configuration; keep only one of them";
         errors.at_key(&[default_queue_type::KEY], text);
     }
-}
-
-/// The line the user probably meant by an unknown key.
-pub(super) fn line_for_guess(key: &str) -> Option<&'static str> {
-    let key = key.to_lowercase().replace(['_', '-', '.'], "");
-    GUESSES.iter().find(|(keys, _)| keys.contains(&key.as_str())).map(|(_, line)| *line)
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::section::Section;
 use crate::profile::errors::Diagnostics;
-use crate::profile::schema::DNS_NAME;
+use crate::profile::patterns::DNS_NAME;
 use crate::system::dns_names::is_dns_name;
 
 const EXPECTED: &str =

@@ -6,11 +6,10 @@ use super::credentials::{SecretKey, check_username};
 use super::section::{Expected, Section};
 use crate::profile::Credentials;
 use crate::profile::errors::{Diagnostics, nearest};
-use crate::profile::schema::{DNS_LABEL, DNS_NAME, USERNAME};
+use crate::profile::patterns::{DNS_LABEL, DNS_NAME, USERNAME};
 use crate::rabbitmq::shovels;
 use crate::rabbitmq::users::{ApplicationUser, Binding, GUEST, PasswordSource, VhostPermission};
 use crate::system::dns_names::{is_dns_label, is_dns_name, is_name_char};
-use crate::system::yaml::Document;
 
 /// The tags that RabbitMQ recognizes. It accepts any other tag too, so a typo would go unnoticed.
 const TAGS: [&str; 5] =
@@ -97,10 +96,6 @@ struct RawPermission {
     /// bind to. Default: none.
     #[schemars(pattern(NAME_PATTERN), extend("examples" = ["^orders-"]))]
     read: Option<String>,
-}
-
-pub(crate) fn read_users(document: &Document, errors: &mut Diagnostics) -> Vec<ApplicationUser> {
-    read(&Section::top(document, errors), errors)
 }
 
 /// Skips users without a valid name or password.

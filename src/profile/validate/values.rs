@@ -3,10 +3,10 @@
 
 use serde_json::{Map, Value};
 
+use super::guesses::line_for_guess;
 use super::kubernetes;
 use super::secrets::secrets;
 use super::settings::{ProfileSettings, Refused, Severity, contradictions, wants_proxy_protocol};
-use super::shortcuts::line_for_guess;
 use crate::chart::{self, ChartRef, Violation};
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::shortcuts::{Shortcut, path_in_profile};

@@ -2,7 +2,7 @@ use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
-use crate::system::secret::{Secret, SecretKind};
+use crate::system::secret::{Secret, SecretKind, SecretStore};
 
 fn tools() -> CommandRunner {
     CommandRunner::default()
