@@ -263,12 +263,11 @@ fn message_page(style: Style, label: &str, error: &anyhow::Error) -> Page {
 }
 
 fn write_line(stream: Stream, text: &str) -> bool {
-    let _no_spinner = spinner::erase();
     HAS_RESULT.fetch_or(matches!(stream, Stream::Stdout), Ordering::SeqCst);
-    match stream {
+    spinner::suspend(|| match stream {
         Stream::Stdout => writeln!(std::io::stdout(), "{text}").is_ok(),
         Stream::Stderr => writeln!(std::io::stderr(), "{text}").is_ok(),
-    }
+    })
 }
 
 /// Formats a size compactly: `310Mi`, `6.1Gi`.

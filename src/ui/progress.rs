@@ -1,5 +1,5 @@
-//! Progress reporting, and the only module that uses indicatif. In a terminal, each pod gets a
-//! progress bar. Otherwise its progress is printed as a few lines.
+//! Progress reporting. In a terminal, each pod gets a progress bar. Otherwise its progress is
+//! printed as a few lines.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -36,10 +36,7 @@ pub(crate) fn notice(text: &str) {
 /// Keeps all of mqctl's output off the terminal while another program uses it. `work` must not
 /// print.
 pub(crate) fn hide_while<T>(work: impl FnOnce() -> T) -> T {
-    without_bars(|| {
-        let _no_output = spinner::erase();
-        work()
-    })
+    without_bars(|| spinner::suspend(work))
 }
 
 /// Hides the spinners and bars of a running plan while `work` prints or prompts.

@@ -102,15 +102,13 @@ impl InterimPage {
             return None;
         }
 
-        let _no_spinner = spinner::erase();
-        writeln!(stderr(), "{text}").ok();
+        spinner::suspend(|| writeln!(stderr(), "{text}")).ok();
         Some(Self { rows })
     }
 }
 
 impl Drop for InterimPage {
     fn drop(&mut self) {
-        let _no_spinner = spinner::erase();
-        write!(stderr(), "\r\x1b[{}A\x1b[J", self.rows).ok();
+        spinner::suspend(|| write!(stderr(), "\r\x1b[{}A\x1b[J", self.rows)).ok();
     }
 }

@@ -1,18 +1,17 @@
 //! Shows a spinner when a call takes longer than half a second.
 
-use std::cell::{Cell, OnceCell};
-use std::io::{Write as _, stderr};
+use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use indicatif::ProgressBar;
+
 const DELAY: Duration = Duration::from_millis(500);
-const FRAMES: [char; 10] = ['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏'];
 
 static ENABLED: AtomicBool = AtomicBool::new(false);
-static IS_DRAWN: Mutex<bool> = Mutex::new(false);
-/// When calls run in parallel, only the one holding this lock draws.
-static TURN: Mutex<()> = Mutex::new(());
+/// When calls run in parallel, only the one that put its spinner here draws.
+static SHOWN: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
 /// Turns the spinner on or off, and returns whether it was on.
 pub(crate) fn set_enabled(enabled: bool) -> bool {
@@ -26,13 +25,12 @@ pub(super) fn is_enabled() -> bool {
 /// The spinner for one call. Dropping it erases it.
 pub(crate) struct Spinner<'a> {
     awaited: &'a str,
-    turn: OnceCell<MutexGuard<'static, ()>>,
-    frame: Cell<usize>,
+    is_shown: Cell<bool>,
 }
 
 impl<'a> Spinner<'a> {
     pub(crate) fn new(awaited: &'a str) -> Self {
-        Self { awaited, turn: OnceCell::new(), frame: Cell::new(0) }
+        Self { awaited, is_shown: Cell::new(false) }
     }
 
     /// Draws the next frame, if the call has been running long enough.
@@ -40,31 +38,38 @@ impl<'a> Spinner<'a> {
         if !is_enabled() || elapsed < DELAY {
             return;
         }
-        if self.turn.get().is_none() {
-            let Ok(turn) = TURN.try_lock() else { return };
-            self.turn.set(turn).ok();
-        }
 
-        let frame = FRAMES[self.frame.replace(self.frame.get() + 1) % FRAMES.len()];
-        let seconds = elapsed.as_secs();
-        let mut is_drawn = erase();
-        *is_drawn = write!(stderr(), "{frame} Waiting for {} ({seconds}s)", self.awaited).is_ok();
+        let mut shown = shown();
+        let bar = shown.get_or_insert_with(|| {
+            self.is_shown.set(true);
+            ProgressBar::new_spinner()
+        });
+        if self.is_shown.get() {
+            bar.set_message(format!("Waiting for {} ({}s)", self.awaited, elapsed.as_secs()));
+            bar.tick();
+        }
     }
 }
 
 impl Drop for Spinner<'_> {
     fn drop(&mut self) {
-        if self.turn.get().is_some() {
-            drop(erase());
+        if self.is_shown.get()
+            && let Some(bar) = shown().take()
+        {
+            bar.finish_and_clear();
         }
     }
 }
 
-/// Erases the spinner, and keeps it hidden until the guard is dropped.
-pub(super) fn erase() -> MutexGuard<'static, bool> {
-    let mut is_drawn = IS_DRAWN.lock().unwrap_or_else(PoisonError::into_inner);
-    if std::mem::take(&mut *is_drawn) {
-        write!(stderr(), "\r\x1b[K").ok();
+/// Hides the spinner while `work` uses the terminal. Other callers wait for their turn.
+pub(super) fn suspend<T>(work: impl FnOnce() -> T) -> T {
+    let shown = shown();
+    match &*shown {
+        Some(bar) => bar.suspend(work),
+        None => work(),
     }
-    is_drawn
+}
+
+fn shown() -> MutexGuard<'static, Option<ProgressBar>> {
+    SHOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
