@@ -39,8 +39,9 @@ pub(super) fn require_room(root: &Path, bytes: u64) -> Result<()> {
     atomic_file::require_writable(&root.join("backup"))?;
 
     let existing = root.ancestors().find(|dir| dir.is_dir()).unwrap_or(root);
-    let disk = rustix::fs::statvfs(existing)?;
-    let free = disk.f_bavail * disk.f_frsize;
+    let disk = nix::sys::statvfs::statvfs(existing).map_err(io::Error::from)?;
+    #[allow(clippy::useless_conversion, reason = "macOS counts blocks in 32 bits")]
+    let free = u64::from(disk.blocks_available()) * disk.fragment_size();
     if free >= bytes {
         return Ok(());
     }
