@@ -47,7 +47,7 @@ pub struct QueueTraffic {
     pub(super) owning_connection: Option<String>,
     pub auto_delete: bool,
     /// `None` if RabbitMQ's statistics have an unknown layout.
-    pub size: Option<QueueSize>,
+    pub size: Option<QueueFootprint>,
 
     /// The pod of the broker that reported the queue.
     #[serde(skip)]
@@ -65,7 +65,7 @@ pub struct QueueTraffic {
 /// From RabbitMQ's statistics, which lag by a few seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct QueueSize {
+pub struct QueueFootprint {
     pub messages: u64,
     /// The total body size or, for a stream, the total file size.
     pub bytes: u64,
