@@ -2,6 +2,8 @@
 //!
 //! A word may come from a broker, an event, a bundle or a file name, and the shell must treat it as
 //! a single argument.
+//!
+//! Scripts that run in a pod use `shell_words` instead, because a POSIX shell has no `$'…'`.
 
 use std::borrow::Cow;
 use std::path::Path;
