@@ -4,7 +4,25 @@
 //! Commands go through these phases: parse → load → observe → plan (pure) → show → confirm →
 //! execute → report.
 //!
-//! See `CONTRIBUTING.md` for a map of the modules. Each one imports only from the layers below it.
+//! Each layer imports only from those listed after it. `CONTRIBUTING.md` has a more detailed map.
+//!
+//! - `app`: the list of commands, help and completions
+//! - `commands`: each command's arguments and page
+//! - `operations`: what commands do
+//! - `engine`: confirms and executes plans
+//! - `diagnosis`: what is wrong, and why
+//! - `live`: the release as it is
+//! - `context`: the environment and the global flags
+//! - `definitions`: definitions files
+//! - `profile`: the release as the user wants it
+//! - `chart`: the built-in chart, and the families of other charts
+//! - `rabbitmq`: calls to a broker
+//! - `helm`: Helm's commands and release records
+//! - `kube`: the connection to Kubernetes, and its objects
+//! - `system`: processes, the clock, files and formats
+//! - `ui`: output, prompts and progress
+//! - `error`: failures and their codes
+//! - `text`: styled text, and commands that a user may paste
 
 use crate::context::Context;
 use crate::engine::outdated::plan_again_if_outdated;

@@ -38,3 +38,29 @@ fn suggested_commands_name_their_cluster() {
         }
     }
 }
+
+/// Code above `kube` and `helm` gets a typed error, so that it can't depend on Kubernetes' wording.
+#[test]
+fn only_the_boundary_reads_the_stderr_of_a_process() {
+    const READERS: [&str; 7] = [
+        "src/helm/",
+        "src/kube/",
+        "src/system/",
+        // These handle the output of other programs, or only store it.
+        "src/commands/doctor/bundle/",
+        "src/operations/backup/create/mod.rs",
+        "src/operations/backup/repository/restic.rs",
+        "src/rabbitmq/broker.rs",
+    ];
+
+    for file in files_with_extension("src", "rs") {
+        let name = short(&file);
+        if name.contains("/tests") || READERS.iter().any(|reader| name.starts_with(reader)) {
+            continue;
+        }
+
+        let text = std::fs::read_to_string(&file).unwrap();
+        let code = text.split("mod tests {").next().unwrap();
+        assert!(!code.contains(".stderr"), "{name} reads `.stderr`: use `kubectl::errors`");
+    }
+}

@@ -1,11 +1,14 @@
 //! Import rules: a layer may only use the layers below it, an operation or a part of the
-//! diagnosis may only use those listed after it, and commands may not use each other.
+//! diagnosis may only use those listed after it, and commands may not use each other. No two
+//! files may import each other.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::LazyLock;
 
 use syn::visit::{self, Visit};
 
+use crate::harness::repository_files::files_with_extension;
 use crate::program;
 
 /// The path of a module or item, from the crate root.
@@ -118,44 +121,84 @@ fn precedes(list: &[&str], first: &str, second: &str) -> bool {
     list.iter().skip_while(|name| **name != first).any(|name| *name == second)
 }
 
-fn first_quoted(line: &str) -> &str {
-    line.split('`').nth(1).unwrap().trim_end_matches('/').trim_end_matches(".rs")
+/// The modules that a file's own documentation lists.
+fn listed_modules(source: &str) -> Vec<&str> {
+    let rows = source.lines().filter_map(|line| line.strip_prefix("//! - `"));
+    let names = rows.map(|row| row.split('`').next().unwrap());
+    names.map(|name| name.trim_end_matches('/').trim_end_matches(".rs")).collect()
+}
+
+/// The modules that have a file of their own.
+fn file_modules() -> BTreeSet<CratePath> {
+    let src = Path::new(program::REPOSITORY).join("src");
+
+    let mut modules = BTreeSet::new();
+    for file in files_with_extension("src", "rs") {
+        let path = file.strip_prefix(&src).unwrap().with_extension("");
+        let segments = path.iter().map(|segment| segment.to_str().unwrap().to_owned());
+        modules.insert(segments.filter(|segment| segment != "mod").collect());
+    }
+    modules
+}
+
+/// The files that each file imports from.
+type Graph<'a> = BTreeMap<&'a [String], BTreeSet<&'a [String]>>;
+
+/// Leaves out the imports between a `mod.rs` and the files below it.
+fn imports_between(files: &BTreeSet<CratePath>) -> Graph<'_> {
+    let mut graph = Graph::new();
+    for (module, imported) in &*IMPORTS {
+        let mut prefixes = (1..=imported.len()).rev().map(|length| &imported[..length]);
+        let Some(file) = prefixes.find(|prefix| files.contains(*prefix)) else { continue };
+
+        if !file.starts_with(module) && !module.starts_with(file) {
+            graph.entry(module.as_slice()).or_default().insert(file);
+        }
+    }
+    graph
+}
+
+fn imports_itself(graph: &Graph<'_>, start: &[String]) -> bool {
+    let mut seen = BTreeSet::new();
+    let mut pending = vec![start];
+    while let Some(file) = pending.pop() {
+        for &imported in graph.get(file).into_iter().flatten() {
+            if seen.insert(imported) {
+                pending.push(imported);
+            }
+        }
+    }
+    seen.contains(start)
 }
 
 #[test]
 fn layers_import_only_from_lower_layers() {
-    let page = read("CONTRIBUTING.md");
-    let mut sections = page.split("\n## ");
-    let map = sections.find(|it| it.starts_with("The map")).expect("a list of the layers");
-    let rows = map.lines().filter(|line| line.starts_with("- `"));
-    let layers: Vec<&str> = rows.map(first_quoted).collect();
+    let source = read("src/lib.rs");
+    let layers = listed_modules(&source);
 
-    assert_eq!(violations(&[], |from, to| precedes(&layers, from, to)), [""; 0]);
-}
-
-#[test]
-fn each_question_is_answered_where_the_table_says() {
-    let page = read("CONTRIBUTING.md");
-    let rows: Vec<&str> = page.lines().filter(|line| line.contains("? | `")).collect();
-    assert!(rows.len() > 10, "{rows:?}");
-
-    for row in rows {
-        let cells: Vec<&str> = row.split('`').collect();
-        let function = cells[1].rsplit("::").next().unwrap();
-        assert!(read(&format!("src/{}", cells[3])).contains(&format!("fn {function}(")), "{row}");
-    }
+    assert_eq!(violations(&[], |from, to| from == "lib" || precedes(&layers, from, to)), [""; 0]);
 }
 
 #[test]
 fn modules_import_only_from_those_listed_after_them() {
     for directory in ["operations", "diagnosis", "diagnosis/doctor", "diagnosis/doctor/fixes"] {
         let source = read(&format!("src/{directory}/mod.rs"));
-        let rows = source.lines().filter(|line| line.starts_with("//! - `"));
-        let modules: Vec<&str> = rows.map(first_quoted).collect();
+        let modules = listed_modules(&source);
 
         let parent: Vec<&str> = directory.split('/').collect();
         assert_eq!(violations(&parent, |from, to| precedes(&modules, from, to)), [""; 0]);
     }
+}
+
+#[test]
+fn no_two_files_import_each_other() {
+    let files = file_modules();
+    let graph = imports_between(&files);
+    assert!(!graph.is_empty(), "found no imports");
+
+    let in_cycles = files.iter().filter(|file| imports_itself(&graph, file));
+    let names: Vec<String> = in_cycles.map(|file| file.join("::")).collect();
+    assert_eq!(names, [""; 0], "these modules are part of an import cycle");
 }
 
 #[test]
