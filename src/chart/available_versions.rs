@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::external::first_document;
+use super::default_values::first_document;
 use super::reference::ChartLocation;
 use crate::helm::{self, ChartSource};
 use crate::kube::tools::Tools;
@@ -52,6 +52,7 @@ fn in_repository(tools: &Tools, reference: &str, missing: &str) -> Option<String
 /// Helm can't list a registry's tags, but it picks the newest one if it isn't given a version.
 fn in_registry(tools: &Tools, reference: String) -> Option<String> {
     let reply = tools.run(&helm::show("chart", &ChartSource { reference, version: None })).ok()?;
-    let newest: PublishedChart = serde_json::from_value(first_document(&reply.stdout)).ok()?;
+    let newest: PublishedChart =
+        serde_json::from_value(first_document(helm::printed(&reply))).ok()?;
     Some(format!("the newest available version is {}", newest.version))
 }

@@ -2,6 +2,11 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::system::yaml;
+
+/// The path to a value, one key per level.
+pub(crate) type Path = &'static [&'static str];
+
 /// The files that describe a chart's values. A field is null if mqctl hasn't read the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contents {
@@ -81,4 +86,9 @@ pub(crate) fn is_empty(value: &Value) -> bool {
         Value::Object(map) => map.values().all(is_empty),
         Value::Bool(_) | Value::Number(_) => false,
     }
+}
+
+/// The first document in a YAML string, or null if there is none or it's unreadable.
+pub(crate) fn first_document(text: &str) -> Value {
+    yaml::stream::parse(text).into_iter().flatten().next().unwrap_or_default()
 }

@@ -9,8 +9,8 @@ use anyhow::Result;
 use include_dir::{Dir, File, include_dir};
 use strum::VariantArray;
 
-use super::default_values::Contents;
-use super::external::{first_document, split_title};
+use super::default_values::{Contents, first_document};
+use super::version::split_title;
 use crate::error::{ErrorKind, Failure};
 use crate::system::{digest, machine};
 use crate::text::{Command, mqctl};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::default_values::Contents;
+use super::default_values::{Contents, first_document};
 use super::embedded::EmbeddedChart;
 use super::exported::dir_digest;
 use super::families::table::ForceBoot;
@@ -14,7 +14,6 @@ use super::reference::ChartLocation;
 use super::version::Version;
 use crate::helm::ChartSource;
 use crate::system::input_file::{self, Kind};
-use crate::system::yaml;
 use crate::text::printable::one_line;
 
 /// An external chart referenced by a profile, with its metadata.
@@ -166,20 +165,6 @@ fn read_optional_yaml(file: &Path) -> Result<Value, String> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Value::Null),
         content => content.map_err(|error| input_file::named(file, &error).to_string()),
     }
-}
-
-/// The first document in a YAML string, or null if there is none.
-pub(crate) fn first_document(text: &str) -> Value {
-    yaml::parse_documents(text).into_iter().next().unwrap_or_default()
-}
-
-/// Splits Helm's `NAME-VERSION` at the first hyphen that is followed by a digit.
-pub(crate) fn split_title(title: &str) -> Option<(&str, &str)> {
-    let (name, version) = title
-        .match_indices('-')
-        .map(|(hyphen, _)| (&title[..hyphen], &title[hyphen + 1..]))
-        .find(|(_, version)| version.starts_with(|c: char| c.is_ascii_digit()))?;
-    (!name.is_empty()).then_some((name, version))
 }
 
 #[cfg(test)]

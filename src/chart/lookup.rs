@@ -7,8 +7,7 @@ use std::path::Path;
 use anyhow::Result;
 use serde_json::Value;
 
-use super::default_values::Contents;
-use super::external::first_document;
+use super::default_values::{Contents, first_document};
 use super::reference::{ChartLocation, ChartRequest};
 use super::{ChartFamily, ChartMetadata, available_versions, describe};
 use crate::error::{ErrorKind, Failure};
@@ -95,8 +94,8 @@ impl ChartLookup<'_> {
 
         // Helm doesn't print the schema, but validates the values itself when rendering.
         let contents =
-            Contents { defaults: first_document(&replies[1].stdout), schema: Value::Null };
-        let metadata = ChartMetadata::read(&first_document(&replies[0].stdout), contents)
+            Contents { defaults: first_document(helm::printed(&replies[1])), schema: Value::Null };
+        let metadata = ChartMetadata::read(&first_document(helm::printed(&replies[0])), contents)
             .map_err(LookupError::InvalidReference)?;
         self.resolve_family(request, metadata)
     }
@@ -150,7 +149,7 @@ fn show_values(tools: &Tools, request: &ChartRequest) -> Result<String, LookupEr
         ChartSource { reference: request.location.name(), version: request.version.clone() };
     let reply = tools.run(&helm::show("values", &source))?;
     if reply.success() {
-        Ok(reply.stdout.to_string())
+        Ok(helm::printed(&reply).to_owned())
     } else {
         Err(helm_error(tools, request, &reply))
     }

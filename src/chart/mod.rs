@@ -9,7 +9,6 @@ pub(crate) use default_values::{find, find_in, is_empty, set, set_in};
 pub use embedded::{BUILTIN_VERSION, EmbeddedChart, VALUES_DIGEST, export, extract, require_empty};
 pub(crate) use embedded::{builtin_contents, builtin_values, builtin_variables};
 pub use exported::ExportedChart;
-pub(crate) use external::split_title;
 pub use external::{ChartMetadata, ExternalChart, describe};
 pub(crate) use families::table::LIVENESS_DELAY_SECONDS;
 pub use families::{ChartFamily, ProfileField};
@@ -20,6 +19,7 @@ pub use reference::{ChartLocation, ChartRequest};
 pub use rendered_names::RenderedNames;
 pub(crate) use rendered_names::{broker, data_claim};
 pub(crate) use values_schema::{Refused, Violation, violations};
+pub(crate) use version::split_title;
 
 mod available_versions;
 pub mod chart_ref;

@@ -81,6 +81,15 @@ pub(crate) const fn between(from: (u64, u64, u64), before: (u64, u64, u64)) -> V
     }
 }
 
+/// Splits Helm's `NAME-VERSION` at the first hyphen that is followed by a digit.
+pub(crate) fn split_title(title: &str) -> Option<(&str, &str)> {
+    let (name, version) = title
+        .match_indices('-')
+        .map(|(hyphen, _)| (&title[..hyphen], &title[hyphen + 1..]))
+        .find(|(_, version)| version.starts_with(|c: char| c.is_ascii_digit()))?;
+    (!name.is_empty()).then_some((name, version))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,12 +11,13 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use strum::Display;
 
+use super::commands::call;
 use super::manifest_diff::object_name;
-use super::{call, parse_release};
+use super::replies::parse_release;
+use super::{documents, privileges};
 use crate::kube::objects;
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec};
-use crate::system::yaml;
 
 /// The annotation that makes an object a hook. Its value lists the events.
 pub(crate) const ANNOTATION: &str = "helm.sh/hook";
@@ -112,8 +113,8 @@ impl RevisionHooks {
         let mut unfinished = Vec::new();
         for hook in release["hooks"].as_array().into_iter().flatten() {
             let manifest = hook["manifest"].as_str().unwrap_or_default();
-            let mut documents = yaml::parse_documents(manifest);
-            if documents.is_empty() || !yaml::is_unambiguous(manifest) {
+            let mut documents = documents::readable(manifest);
+            if documents.is_empty() || privileges::if_ambiguous(manifest).is_some() {
                 // Helm accepts some YAML that mqctl doesn't, and that must not hide a hook.
                 documents.push(unreadable(hook));
             }

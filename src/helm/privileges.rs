@@ -12,9 +12,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::documents;
 use super::manifest_diff::object_name;
 use crate::kube::objects;
-use crate::system::{digest, yaml};
+use crate::kube::objects::manifest::Manifest;
+use crate::system::digest;
 use crate::text::printable::one_line;
 
 /// The RabbitMQ images that the built-in chart and the known charts use by default.
@@ -114,14 +116,16 @@ impl fmt::Display for Privilege {
 
 /// The privileges in a manifest that Helm has rendered for this namespace.
 pub(crate) fn in_manifest(manifest: &str, namespace: &str) -> BTreeSet<Privilege> {
-    let mut privileges = in_objects(&yaml::parse_documents(manifest), namespace);
+    let mut privileges = in_objects(&documents::readable(manifest), namespace);
     privileges.extend(if_ambiguous(manifest));
     privileges
 }
 
 /// A warning if Helm may find objects or fields in the manifest that mqctl doesn't.
 pub(crate) fn if_ambiguous(manifest: &str) -> Option<Privilege> {
-    (!yaml::is_unambiguous(manifest)).then(unreadable)
+    // These are the ways to spell the tag `!!binary`, whose keys and values Helm decodes.
+    let may_be_binary = ["!!b", "!!%", "!<", "%TAG"].iter().any(|tag| manifest.contains(tag));
+    (may_be_binary || Manifest::parse(manifest).is_err()).then(unreadable)
 }
 
 fn unreadable() -> Privilege {

@@ -17,8 +17,9 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use zeroize::{Zeroize as _, Zeroizing};
 
-use super::HelmRelease;
+use super::documents;
 use super::manifest_diff::RESOURCE_POLICY;
+use super::release::{HelmRelease, record_name};
 use crate::kube::objects::{self, SecretObject};
 use crate::kube::target::Target;
 use crate::system::process::StdinPart;
@@ -196,7 +197,7 @@ pub(crate) fn first_revision(
         "apiVersion": "v1",
         "kind": "Secret",
         "type": "helm.sh/release.v1",
-        "metadata": {"name": super::record_name(target, "1").name, "labels": labels},
+        "metadata": {"name": record_name(target, "1").name, "labels": labels},
         "data": {"release": pack(&release)},
     });
     StdinPart::hidden("Helm release record", secret.to_string())
@@ -218,8 +219,8 @@ impl Drop for ReleaseRecord {
 
 /// A document that `edit` leaves alone keeps its text.
 fn edit_document(document: &str, edit: impl Fn(&mut Value)) -> String {
-    let parsed = yaml::parse_documents(document);
-    let [original] = parsed.as_slice() else { return document.to_owned() };
+    let parsed = yaml::stream::parse(document);
+    let Ok([original]) = parsed.as_deref() else { return document.to_owned() };
 
     let mut object = original.clone();
     edit(&mut object);
@@ -266,11 +267,11 @@ fn pack(release: &Value) -> String {
 }
 
 /// A manifest's objects of one kind, by name. Manifests can be large, so only likely documents are
-/// parsed.
+/// parsed. An unreadable one is left out.
 pub(crate) fn objects_of_kind(manifest: &str, kind: &str) -> BTreeMap<String, Value> {
     let likely = manifest.split("\n---").filter(|text| text.contains(kind));
     likely
-        .flat_map(yaml::parse_documents)
+        .flat_map(documents::readable)
         .filter(|object| objects::kind(object) == kind)
         .map(|object| (objects::name(&object).to_owned(), object))
         .collect()

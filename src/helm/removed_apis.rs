@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::documents;
 use super::manifest_diff::object_name;
-use crate::system::yaml;
 
 /// Group versions that every current API server serves, so there's no need to query them.
 const SERVED: [&str; 7] = [
@@ -50,13 +50,13 @@ impl ServedApis {
 
 /// Returns the group versions in a manifest that not every API server serves.
 pub fn possibly_removed(manifest: &str) -> Vec<String> {
-    let objects = yaml::parse_documents(manifest);
+    let objects = documents::readable(manifest);
     let apis = objects.iter().map(|object| text(object, "apiVersion"));
     apis.filter(|api| !api.is_empty() && !SERVED.contains(api)).map(str::to_owned).collect()
 }
 
 pub fn removed(manifest: &str, served: &ServedApis) -> Vec<RemovedApi> {
-    yaml::parse_documents(manifest)
+    documents::readable(manifest)
         .iter()
         .filter(|object| served.lacks(object))
         .map(|object| RemovedApi {

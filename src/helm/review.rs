@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::documents;
 use super::hooks::{Hook, Operation, RevisionHooks};
 use super::manifest_diff::masked_removal;
 use super::privileges::{self, Privilege, PrivilegeKind};
 use super::record::ReleaseRecord;
+use crate::kube::objects::manifest::{Manifest, Unreadable};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
@@ -65,7 +67,7 @@ impl Review {
     ) -> Self {
         let mut review = Self::of_revision(operation, next, target);
         let [mut revoked, granted] = [last, &next.manifest]
-            .map(|manifest| privileges::grants(&yaml::parse_documents(manifest)));
+            .map(|manifest| privileges::grants(&documents::readable(manifest)));
 
         revoked.retain(|old| granted.iter().all(|new| new.object != old.object));
         review.deletions.extend(revoked);
@@ -121,7 +123,9 @@ pub(crate) fn concern_about_secrets(
     last: &str,
     next: &str,
 ) -> Option<String> {
-    let [last, next] = [last, next].map(secrets_in);
+    let [Ok(last), Ok(next)] = [last, next].map(secrets_in) else {
+        return Some("mqctl couldn't read the Secrets in Helm's manifest".to_owned());
+    };
     let names: BTreeSet<&String> = last.keys().chain(next.keys()).collect();
 
     let mut overwritten = Vec::new();
@@ -147,10 +151,10 @@ pub(crate) fn concern_about_secrets(
     (!keys.is_empty()).then(|| format!("Helm may overwrite the manual change to {keys}"))
 }
 
-fn secrets_in(manifest: &str) -> BTreeMap<String, Value> {
-    let all = objects::flatten(&yaml::parse_documents(manifest));
+fn secrets_in(manifest: &str) -> Result<BTreeMap<String, Value>, Unreadable> {
+    let all = Manifest::parse(manifest)?.into_objects();
     let secrets = all.into_iter().filter(|object| objects::kind(object) == "Secret");
-    secrets.map(|secret| (objects::name(&secret).to_owned(), secret)).collect()
+    Ok(secrets.map(|secret| (objects::name(&secret).to_owned(), secret)).collect())
 }
 
 /// Returns a reason not to suggest `helm upgrade --reuse-values`, which applies the record's values

@@ -36,8 +36,8 @@ const HELM: Flags = Flags {
                --replace --reuse-values --short --superseded --uninstalled --uninstalling \
                --untar --versions",
     before_value: "--api-versions --filter --history-max --kube-context --kube-version \
-                   --kubeconfig --namespace --output --revision --set --set-file --set-json \
-                   --show-only --timeout --untardir --values --version",
+                   --kubeconfig --max --namespace --output --revision --set --set-file \
+                   --set-json --show-only --timeout --untardir --values --version",
     joined: "--dry-run --server-side",
 };
 

@@ -1,7 +1,7 @@
 //! The values that hints refer to. mqctl doesn't set these, but tells the user to.
 
-use super::table::Path;
 use super::{BUILTIN, ChartFamily};
+use crate::chart::default_values::Path;
 use crate::chart::version::{NONE, VersionRange};
 
 /// Values whose names differ from chart to chart. A field is `None` if the chart has no known

@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::hints::HintValues;
 use super::translation::Rows;
 use super::{BUILTIN, ChartFamily, ProfileField};
+pub(crate) use crate::chart::default_values::Path;
 use crate::chart::version::{ALL, Version, VersionRange};
 use crate::system::secret::SecretKind;
 
@@ -15,9 +16,6 @@ use crate::system::secret::SecretKind;
 /// still catches later hangs just as quickly.
 pub(crate) const LIVENESS_DELAY: OverrideValue = OverrideValue::Number(LIVENESS_DELAY_SECONDS);
 pub(crate) const LIVENESS_DELAY_SECONDS: u32 = 600;
-
-/// The path to a value, one key per level.
-pub(crate) type Path = &'static [&'static str];
 
 /// Everything mqctl knows about a chart family.
 #[derive(Debug)]

@@ -7,10 +7,10 @@ use serde::Serialize;
 use serde_json::Value;
 use similar::{ChangeTag, TextDiff};
 
+use crate::kube::objects::manifest::{Manifest, Unreadable};
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::objects::{self, kind};
 use crate::system::secret::in_values::{MASK, masked};
-use crate::system::yaml;
 
 pub(super) mod masked_removal;
 #[cfg(test)]
@@ -95,16 +95,20 @@ pub struct ManifestDiff {
 
 impl ManifestDiff {
     /// Compares two YAML manifests as Helm stores them.
-    pub fn between(old: &str, new: &str) -> Self {
-        Self::between_objects(yaml::parse_documents(old), yaml::parse_documents(new))
+    ///
+    /// # Errors
+    /// One of them is unreadable.
+    pub fn between(old: &str, new: &str) -> Result<Self, Unreadable> {
+        let [old, new] = [old, new].map(|text| Manifest::parse(text).map(Manifest::into_objects));
+        Ok(Self::between_objects(old?, new?))
     }
 
     /// Compares two manifests, ignoring anything that also differs between two renders of the new
     /// one: generated certificates, passwords and timestamps, and their checksums.
-    pub(crate) fn without_generated(old: &str, new: &str, again: &str) -> Self {
-        let old = yaml::parse_documents(old);
-        let mut new = yaml::parse_documents(new);
-        let again = yaml::parse_documents(again);
+    pub(crate) fn without_generated(old: &str, new: &str, again: &str) -> Result<Self, Unreadable> {
+        let old = Manifest::parse(old)?.into_objects();
+        let mut new = Manifest::parse(new)?.into_objects();
+        let again = Manifest::parse(again)?.into_objects();
 
         for object in &mut new {
             if let Some(deployed) = counterpart(&old, object)
@@ -113,7 +117,7 @@ impl ManifestDiff {
                 keep_generated(deployed, object, rendered_again);
             }
         }
-        Self::between_objects(old, new)
+        Ok(Self::between_objects(old, new))
     }
 
     pub(crate) fn between_objects(old: Vec<Value>, new: Vec<Value>) -> Self {

@@ -9,7 +9,7 @@ fn changes(old: &Value, new: &Value) -> ManifestDiff {
     let object = |spec: &Value| {
         json!({"kind": "ConfigMap", "metadata": {"name": "q"}, "data": spec}).to_string()
     };
-    ManifestDiff::between(&object(old), &object(new))
+    ManifestDiff::between(&object(old), &object(new)).unwrap()
 }
 
 #[test]
@@ -79,11 +79,12 @@ fn ignores_values_that_the_chart_generates() {
         )
     };
     let [old, new, again] = ["a", "b", "c"].map(|key| manifest(key, 3, "x"));
-    assert!(!ManifestDiff::between(&old, &new).objects.is_empty());
-    assert_eq!(ManifestDiff::without_generated(&old, &new, &again), ManifestDiff::default());
+    assert!(!ManifestDiff::between(&old, &new).unwrap().objects.is_empty());
+    assert_eq!(ManifestDiff::without_generated(&old, &new, &again), Ok(ManifestDiff::default()));
 
     let changed =
-        ManifestDiff::without_generated(&old, &manifest("b", 5, "y"), &manifest("c", 5, "y"));
+        ManifestDiff::without_generated(&old, &manifest("b", 5, "y"), &manifest("c", 5, "y"))
+            .unwrap();
     let paths: Vec<&str> =
         changed.objects[0].fields.iter().map(|field| field.path.as_str()).collect();
     assert_eq!(paths, ["spec.replicas", "spec.template.metadata.annotations.a"]);
@@ -132,4 +133,10 @@ fn a_password_that_is_a_common_word_does_not_turn_overrides_into_removals() {
         ManifestDiff::between_objects(vec![old, account("q-rabbitmq")], vec![new, account("own")]);
     diff.redact(&|text| text.contains("rabbitmq"));
     assert_eq!(diff.masked_removals, ["StatefulSet/q spec.template.spec.containers[mq].env[GONE]"]);
+}
+
+#[test]
+fn an_unreadable_manifest_is_not_an_empty_one() {
+    assert!(ManifestDiff::between("a: b: c", "").is_err());
+    assert!(ManifestDiff::between("", "a: b: c").is_err());
 }

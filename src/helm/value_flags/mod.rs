@@ -10,7 +10,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
-use super::{call_without_cluster, hidden_values};
+use super::commands::{call_without_cluster, hidden_values};
+use super::replies::invalid_json;
+use super::stderr::HelmError;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::tools::Tools;
@@ -199,7 +201,7 @@ impl<'a> Parser<'a> {
     ) -> Result<(Map<String, Value>, Option<yaml::Document>)> {
         let reply = self.run(vec![StdinPart::hidden(name, text.to_owned())], &[])?;
         let (document, mistakes) = yaml::parse_with_diagnostics(text);
-        if !reply.success() && reply.stderr.contains("failed to parse") {
+        if HelmError::of(&reply) == Some(HelmError::InvalidValuesFile) {
             return Err(unparsable(name, &mistakes).into());
         }
         Ok((printed_values(&reply)?, document))
@@ -233,7 +235,7 @@ impl<'a> Parser<'a> {
         }
 
         let reply = self.run(hidden_values(&given.values), &arguments)?;
-        if !reply.success() && reply.stderr.contains("failed parsing --set") {
+        if HelmError::of(&reply) == Some(HelmError::InvalidSetFlag) {
             return Err(invalid(Flag::Set, &kubectl::last_error_line(&reply)).into());
         }
         let with_placeholders = printed_values(&reply)?;
@@ -288,7 +290,7 @@ fn printed_values(reply: &CommandOutput) -> Result<Map<String, Value>> {
 
     let encoded = reply.stdout.lines().find_map(|line| line.strip_prefix("values: "));
     let json = encoded.and_then(|text| STANDARD.decode(text).ok()).unwrap_or_default();
-    Ok(serde_json::from_slice(&json).map_err(|_| super::invalid_json("helm template"))?)
+    Ok(serde_json::from_slice(&json).map_err(|_| invalid_json("helm template"))?)
 }
 
 /// Helm's own message may quote the file, so this one comes from mqctl's parser. That stops at a

@@ -92,7 +92,7 @@ fn creates_a_profile_from_a_stable_release() {
     3. reads helm get values prodmq --revision 1 --output json HELM_TARGET
     4. reads helm history prodmq --output json HELM_TARGET
     5. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
-    6. reads helm list --output json (in any state) HELM_TARGET
+    6. reads helm list --max 0 --output json (in any state) HELM_TARGET
     7. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
       < {
       <   "fullnameOverride": "prodmq",

@@ -179,9 +179,8 @@ fn an_installation_shows_what_the_crds_folder_contains() {
 #[test]
 fn yaml_that_only_helm_understands_is_reported() {
     for hidden in [
-        "kind: Pod\nmetadata: {<<: {name: a, namespace: kube-system}}",
         "kind: Pod\nspec: {!!binary aG9zdFBJRA==: true}",
-        "kind: !own Pod",
+        "kind: Pod\nspec: {!<tag:yaml.org,2002:binary> aG9zdFBJRA==: true}",
     ] {
         let run = plan(&with_next_manifest(&format!(
             "{}---\n{hidden}\n",
@@ -189,6 +188,14 @@ fn yaml_that_only_helm_understands_is_reported() {
         )));
         assert!(run.stdout.contains("renders YAML that mqctl can't review"), "{run}");
     }
+}
+
+#[test]
+fn a_merge_key_or_a_custom_tag_hides_nothing() {
+    let hidden = "kind: !own Pod\nmetadata: {<<: {name: a, namespace: kube-system}}";
+    let run = plan(&with_next_manifest(&format!("{DEPLOYED_MANIFEST}---\n{hidden}\n")));
+    assert!(run.stdout.contains("Pod/a") && run.stdout.contains("kube-system"), "{run}");
+    assert!(!run.stdout.contains("renders YAML that mqctl can't review"), "{run}");
 }
 
 #[test]
