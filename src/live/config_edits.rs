@@ -7,11 +7,10 @@ use serde_json::{Value, json};
 use super::deployed::Deployed;
 use super::state::ClusterState;
 use crate::helm::manifest_diff::{FieldChange, changed_fields};
-use crate::kube::kubectl;
-use crate::kube::objects::{self, ConfigMap};
+use crate::kube::objects::ConfigMap;
+use crate::kube::objects::manifest::Manifest;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::system::yaml;
 
 pub(crate) struct ConfigEdits {
     /// The edited ConfigMaps.
@@ -25,24 +24,21 @@ pub(crate) struct ConfigEdits {
 /// edits or they can't be read, since nothing is concluded from their absence.
 pub(crate) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Option<ConfigEdits> {
     let mounts = state.pod_spec()?.config_map_uses();
-    let used: BTreeSet<_> = mounts.iter().map(|it| format!("configmap/{}", it.secret)).collect();
+    let used: BTreeSet<_> = mounts.iter().map(|it| it.secret.clone()).collect();
     let latest = state.release.get()?;
 
-    let found = tools.read(&kubectl::get(target, &Vec::from_iter(used))).visible();
-    let mut maps: Vec<ConfigMap> = objects::read_all(&found).ok()?;
+    let mut maps = tools.api(target).get_all::<ConfigMap>(&Vec::from_iter(used)).visible();
     maps.retain(|map| map.metadata.annotation("meta.helm.sh/release-name").is_some());
     if maps.is_empty() {
         return None;
     }
 
     let manifest = Deployed::fetch(tools, target, Some(latest)).ok()?.manifest;
-    let deployed = yaml::parse_documents(&manifest);
+    let deployed = Manifest::parse(&manifest).ok()?;
 
     let (mut names, mut fields) = (Vec::new(), Vec::new());
-    for object in deployed.iter().filter(|it| objects::kind(it) == "ConfigMap") {
-        if let Some(live) = maps.iter().find(|it| it.metadata.name == objects::name(object))
-            && let Ok(original) = objects::read::<ConfigMap>(object)
-        {
+    for original in deployed.all::<ConfigMap>().ok()? {
+        if let Some(live) = maps.iter().find(|it| it.metadata.name == original.metadata.name) {
             let edited = edited_fields(original, live);
             if !edited.is_empty() {
                 names.push(live.metadata.name.clone());
@@ -50,7 +46,7 @@ pub(crate) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Opt
             }
         }
     }
-    (!names.is_empty()).then_some(ConfigEdits { names, fields, deployed })
+    (!names.is_empty()).then(|| ConfigEdits { names, fields, deployed: deployed.into_objects() })
 }
 
 /// Ignores added keys, which Helm wouldn't remove, and what mqctl or an admission policy wrote.

@@ -10,13 +10,13 @@ use super::state::ClusterState;
 use crate::chart::RenderedNames;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
+use crate::helm::documents;
 use crate::kube::objects;
 use crate::kube::objects::container::{Container, VolumeMount};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::serving::Serving;
-use crate::system::yaml;
 use crate::text::mqctl;
 use crate::text::printable::one_line;
 
@@ -207,7 +207,7 @@ impl fmt::Display for Separation {
 
 /// The name of the brokers' StatefulSet in Helm's manifest, unless it's the one in the profile.
 pub(crate) fn renamed_from(release: &Release, manifest: &str) -> Option<String> {
-    let mut sets = yaml::parse_documents(manifest);
+    let mut sets = objects::flatten(&documents::readable(manifest));
     sets.retain(|object| objects::kind(object) == "StatefulSet");
     let has_name = sets.iter().any(|set| objects::name(set) == release.names.stateful_set);
     if has_name || release.profile.discovered.is_some() {

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::helm::manifest_diff::{ManifestDiff, item_name};
 use crate::helm::{self, HelmRelease, Revision};
+use crate::kube::objects::manifest::Manifest;
 use crate::kube::read::Read;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
@@ -76,13 +77,21 @@ impl Deployed {
             manifests.push(helm::read_manifest(&run(&helm::manifest_of(target, *revision))?)?);
         }
 
+        // Any of its objects may be in effect, so callers have to see that it's unreadable.
+        if let Some(manifest) = manifests.iter().rfind(|it| Manifest::parse(it).is_err()).cloned() {
+            let revision = success.map(|it| it.revision);
+            return Ok(Self { manifest, revision, is_unknown_to_helm: false });
+        }
+
         // Without a revision that's marked as deployed, Helm starts from the latest.
         let has_deployed = success.is_some_and(|it| it.status == "deployed");
         let base = if has_deployed { manifests.first() } else { manifests.last() };
         let base = base.cloned().unwrap_or_default();
 
         let manifest = merge(tools, target, &base, &manifests)?;
-        let is_in_effect = |it: &String| ManifestDiff::between(it, &manifest).objects.is_empty();
+        let is_in_effect = |it: &String| {
+            ManifestDiff::between(it, &manifest).is_ok_and(|diff| diff.objects.is_empty())
+        };
         let is_fully_applied =
             latest.is_some_and(HelmRelease::failed) && manifests.last().is_some_and(is_in_effect);
         let newest = if is_fully_applied { history.last() } else { success };
@@ -105,7 +114,7 @@ struct Document<'a> {
 
 impl<'a> Document<'a> {
     fn parse(text: &'a str) -> Option<Self> {
-        let [object] = yaml::parse_documents(text).try_into().ok()?;
+        let [object] = yaml::stream::parse(text).ok()?.try_into().ok()?;
         let kind = objects::kind(&object).to_lowercase();
         Some(Self { subject: format!("{kind}/{}", objects::name(&object)), text, object })
     }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::rendered::RenderedRelease;
+use super::rendered::files_among;
 use super::state::ClusterState;
 use crate::error::Failure;
 use crate::profile::{Profile, record};
@@ -24,7 +24,7 @@ pub(crate) fn refuse_new(
     let applied = state.secret_annotations.profile.as_deref().and_then(record::decode);
     let applied = applied.and_then(|text| yaml::parse_lenient(&text).ok()).unwrap_or_default();
     // Some charts keep rabbitmq.conf in a Secret.
-    let files = RenderedRelease::new(deployed.to_vec()).files(".conf");
+    let files = files_among(deployed, ".conf");
 
     profile.require_clear_text(|text| {
         deployed.iter().chain([&applied]).any(|value| text.is_in_value(value))

@@ -6,7 +6,7 @@ use super::failed_read::FailedRead;
 use super::ownership;
 use crate::kube::kubectl;
 use crate::kube::objects::pod::{PodSpec, Volume};
-use crate::kube::objects::{self, ConfigMap, SecretObject};
+use crate::kube::objects::{self, ConfigMap, Kind, SecretObject};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 
@@ -27,8 +27,10 @@ pub(crate) fn fetch(
 ) -> (Vec<MountedFile>, Vec<FailedRead>) {
     let mut names = BTreeSet::new();
     for source in pod.volumes.iter().flat_map(Volume::sources) {
-        names.extend(source.config_map.iter().map(|it| format!("configmap/{}", it.name())));
-        names.extend(source.secret.iter().map(|it| format!("secret/{}", it.name())));
+        names.extend(
+            source.config_map.iter().map(|it| Kind::ConfigMap.named(it.name()).to_string()),
+        );
+        names.extend(source.secret.iter().map(|it| Kind::Secret.named(it.name()).to_string()));
     }
 
     // The contents of these Secrets must stay out of a bundle.

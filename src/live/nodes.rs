@@ -3,20 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::state::BrokerPod;
+use crate::kube::kubectl;
 use crate::kube::objects::disruption_budget::DisruptionBudget;
 use crate::kube::objects::node::Node;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::kube::{kubectl, objects};
 
 /// Returns these pods' nodes, keyed by name. Nodes are cluster-scoped, so many users can't read
 /// them and get an empty map.
 pub(crate) fn fetch(tools: &Tools, target: &Target, pods: &[BrokerPod]) -> BTreeMap<String, Node> {
-    let names: BTreeSet<String> =
-        pods.iter().filter_map(|pod| Some(format!("node/{}", pod.node.as_ref()?))).collect();
-
-    let found = tools.read(&kubectl::get(target, &Vec::from_iter(names))).visible();
-    let nodes: Vec<Node> = objects::read_all(&found).unwrap_or_default();
+    let names: BTreeSet<&String> = pods.iter().filter_map(|pod| pod.node.as_ref()).collect();
+    let nodes = tools.api(target).get_all::<Node>(names).visible();
     nodes.into_iter().map(|node| (node.metadata.name.clone(), node)).collect()
 }
 

@@ -67,11 +67,26 @@ pub(crate) fn release_of(object: &Value) -> Option<&str> {
     annotation(object, RELEASE)
 }
 
-/// Adds the ownership metadata that Helm adds to every object that it applies.
+/// Adds the ownership metadata that Helm adds to every object that it applies. A part that isn't a
+/// mapping stays as it is, for the API server to reject.
 pub(crate) fn add_helm_metadata(object: &mut Value, target: &Target) {
-    object["metadata"]["labels"][MANAGED_BY] = json!("Helm");
-    object["metadata"]["annotations"][RELEASE] = json!(target.release);
-    object["metadata"]["annotations"][NAMESPACE] = json!(target.namespace);
+    let Some(metadata) = mapping_at(object, "metadata") else { return };
+    if let Some(labels) = mapping_at(metadata, "labels") {
+        labels[MANAGED_BY] = json!("Helm");
+    }
+    if let Some(annotations) = mapping_at(metadata, "annotations") {
+        annotations[RELEASE] = json!(target.release);
+        annotations[NAMESPACE] = json!(target.namespace);
+    }
+}
+
+/// Adds the mapping if it's missing.
+fn mapping_at<'a>(parent: &'a mut Value, key: &str) -> Option<&'a mut Value> {
+    let child = parent.as_object_mut()?.entry(key).or_insert(Value::Null);
+    if child.is_null() {
+        *child = json!({});
+    }
+    child.is_object().then_some(child)
 }
 
 /// Applying the objects without this metadata would strip it from the live ones.
@@ -256,4 +271,17 @@ fn owner(tools: &Tools, target: &Target, object: &Value) -> Result<Owner> {
     } else {
         Owner::OtherRelease(release.to_owned())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leaves_a_list_of_labels_for_the_api_server_to_reject() {
+        let mut object = json!({"metadata": {"labels": ["a"]}});
+        add_helm_metadata(&mut object, &Target { release: "q".to_owned(), ..Target::default() });
+        assert_eq!(object["metadata"]["labels"], json!(["a"]));
+        assert_eq!(release_of(&object), Some("q"));
+    }
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::helm::manifest_diff::object_name;
 use crate::kube::objects::container::Container;
+use crate::kube::objects::manifest::{self, Manifest, Unreadable};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::profile::Release;
@@ -21,23 +22,20 @@ const PLUGIN_VARIABLES: [&str; 2] = ["RABBITMQ_PLUGINS", "RABBITMQ_ENABLED_PLUGI
 /// It has no `Debug`, because a deployed revision contains secrets.
 pub(crate) struct RenderedRelease {
     objects: Vec<Value>,
-    /// Includes the one that the operator would create. A malformed one is left out, since the API
-    /// server rejects it anyway.
+    /// Includes the one that the operator would create.
     stateful_sets: Vec<StatefulSet>,
 }
 
 impl RenderedRelease {
-    pub(crate) fn parse(manifest: &str) -> Self {
-        Self::new(yaml::parse_documents(manifest))
+    pub(crate) fn parse(manifest: &str) -> Result<Self, Unreadable> {
+        Self::new(Manifest::parse(manifest)?.into_objects())
     }
 
-    pub(crate) fn new(objects: Vec<Value>) -> Self {
-        let stateful_sets = rabbitmq_cluster::with_stateful_sets(&objects)
-            .iter()
-            .filter(|object| objects::kind(object) == "StatefulSet")
-            .filter_map(|set| objects::read(set).ok())
-            .collect();
-        Self { objects, stateful_sets }
+    /// # Errors
+    /// A field of a StatefulSet has the wrong type. To a guard, it would seem not to exist.
+    pub(crate) fn new(objects: Vec<Value>) -> Result<Self, Unreadable> {
+        let stateful_sets = manifest::all_among(&rabbitmq_cluster::with_stateful_sets(&objects))?;
+        Ok(Self { objects, stateful_sets })
     }
 
     pub(crate) fn objects(&self) -> &[Value] {
@@ -70,22 +68,9 @@ impl RenderedRelease {
         self.stateful_sets.iter().any(|set| !set.spec.is_parallel())
     }
 
-    /// The contents of the ConfigMap and Secret keys that end in `suffix`, in the order that
-    /// RabbitMQ would read them.
+    /// See [`files_among`].
     pub(crate) fn files(&self, suffix: &str) -> Vec<Secret> {
-        let mut files = Vec::new();
-        for (kind, field) in [("ConfigMap", "data"), ("Secret", "stringData"), ("Secret", "data")] {
-            let is_encoded = (kind, field) == ("Secret", "data");
-            let decode = if is_encoded { Secret::from_base64 } else { Secret::new };
-
-            let entries = self.of_kind(kind).filter_map(|it| it[field].as_object()).flatten();
-            for (name, content) in entries.filter(|(name, _)| name.ends_with(suffix)) {
-                files.extend(content.as_str().and_then(decode).map(|text| (name.as_str(), text)));
-            }
-        }
-
-        files.sort_by_key(|(name, _)| (*name != "rabbitmq.conf", *name));
-        files.into_iter().map(|(_, content)| content).collect()
+        files_among(&self.objects, suffix)
     }
 
     /// The explicitly enabled plugins. The image or an object outside the release may add more.
@@ -178,5 +163,42 @@ impl RenderedRelease {
             }
         }
         scripts
+    }
+}
+
+/// The contents of the ConfigMap and Secret keys that end in `suffix`, in the order that RabbitMQ
+/// would read them.
+pub(crate) fn files_among(all: &[Value], suffix: &str) -> Vec<Secret> {
+    let mut files = Vec::new();
+    for (kind, field) in [("ConfigMap", "data"), ("Secret", "stringData"), ("Secret", "data")] {
+        let is_encoded = (kind, field) == ("Secret", "data");
+        let decode = if is_encoded { Secret::from_base64 } else { Secret::new };
+
+        let of_kind = all.iter().filter(|object| objects::kind(object) == kind);
+        let entries = of_kind.filter_map(|it| it[field].as_object()).flatten();
+        for (name, content) in entries.filter(|(name, _)| name.ends_with(suffix)) {
+            files.extend(content.as_str().and_then(decode).map(|text| (name.as_str(), text)));
+        }
+    }
+
+    files.sort_by_key(|(name, _)| (*name != "rabbitmq.conf", *name));
+    files.into_iter().map(|(_, content)| content).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_host_network(value: &str) -> Result<RenderedRelease, Unreadable> {
+        RenderedRelease::parse(&format!(
+            "kind: ConfigMap\ndata: {{a: !custom b}}\n---\n\
+             kind: StatefulSet\nspec: {{template: {{spec: {{hostNetwork: {value}}}}}}}\n"
+        ))
+    }
+
+    #[test]
+    fn a_stateful_set_is_found_or_unreadable_but_never_absent() {
+        assert_eq!(with_host_network("no").unwrap().stateful_sets.len(), 1);
+        assert!(with_host_network("[]").is_err());
     }
 }

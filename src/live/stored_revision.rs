@@ -18,10 +18,11 @@ use crate::helm::hooks::{self, Hook, RevisionHooks};
 use crate::helm::manifest_diff::object_name;
 use crate::helm::privileges::{self, Privilege, PrivilegeKind};
 use crate::helm::review::{Review, concern_about_secrets};
+use crate::kube::objects::manifest::Manifest;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::profile::Release;
-use crate::system::{parallel, yaml};
+use crate::system::parallel;
 use crate::text::printable::one_line;
 
 /// A reason why a person has to look at a revision before Helm acts on it.
@@ -90,11 +91,12 @@ impl Approval {
         if values.as_object().is_some_and(|values| !values.is_empty())
             && let Some(next) = RevisionHooks::parse(&context.tools.run(&dry_run).ok()?)
         {
-            return Some([yaml::parse_documents(&next.manifest), next.objects].concat());
+            let objects = Manifest::parse(&next.manifest).ok()?.into_objects();
+            return Some([objects, next.objects].concat());
         }
 
         let reply = context.tools.run(&template).ok()?;
-        reply.success().then(|| yaml::parse_documents(&reply.stdout))
+        Manifest::parse(helm::read_template(&reply).ok()?).ok().map(Manifest::into_objects)
     }
 }
 

@@ -1,7 +1,8 @@
 //! Hints for when the profile's secrets don't match the brokers'. They depend on the current state:
 //! for example, `adopt` alone won't help if the brokers reject every stored password.
 
-use super::{CredentialOrigin, ResolvedCredentials, adopt_command, rotate_command};
+use super::refusals::{adopt_command, rotate_command};
+use super::resolved::{CredentialOrigin, ResolvedCredentials};
 use crate::error::Failure;
 use crate::kube::target::Target;
 use crate::profile::Profile;

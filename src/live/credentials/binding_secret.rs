@@ -8,11 +8,11 @@ use anyhow::Result;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::annotations::BINDING_OF;
-use crate::kube::objects::{Kind, SecretObject};
+use crate::kube::objects::{Kind, Namespace, SecretObject};
+use crate::kube::permissions;
+use crate::kube::read::Read;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::kube::{kubectl, permissions};
-use crate::live::observe::fetch_object;
 use crate::rabbitmq::users::Binding;
 use crate::system::secret::Secret;
 use crate::text::printable::one_line;
@@ -38,8 +38,7 @@ pub(crate) fn owner(release: &Target) -> String {
 
 impl BindingSecret {
     pub(crate) fn fetch(tools: &Tools, release: &Target, binding: &Binding) -> Result<Self> {
-        let name = format!("secret/{}", binding.name);
-        let object = fetch_object(tools, &target_of(release, binding), name)?;
+        let object = tools.api(&target_of(release, binding)).get(&binding.name).require()?;
         Ok(Self { binding: binding.clone(), release: release.clone(), object })
     }
 
@@ -98,8 +97,7 @@ impl BindingSecret {
             return Ok(());
         }
 
-        let object = [format!("namespace/{namespace}")];
-        if !tools.read(&kubectl::get(&self.target(), &object)).is_absent(&object[0]) {
+        if !matches!(tools.api(&self.target()).get::<Namespace>(namespace), Read::Absent) {
             return Ok(());
         }
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use super::approval::{Approval, Request};
-use super::source::source_of;
+use super::resolved::source_of;
 use crate::context::Context;
 use crate::profile::{self, Profile, SecretSource};
 use crate::system::git;

@@ -1,6 +1,6 @@
 //! Compares secret fingerprints across the profile, mqctl's Secret and the brokers.
 
-use super::{CredentialOrigin, ResolvedCredentials};
+use super::resolved::{CredentialOrigin, ResolvedCredentials};
 use crate::profile::Profile;
 use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};

@@ -4,10 +4,8 @@ use anyhow::Result;
 
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::kubectl;
-use crate::kube::objects::{self, SecretObject};
+use crate::kube::objects::SecretObject;
 use crate::live::credentials::tls_secret::TlsSecret;
-use crate::live::observe::fetch_object;
 use crate::live::state::{BrokerPod, ClusterState};
 use crate::profile::{Release, parse, record};
 use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource};
@@ -38,8 +36,7 @@ pub(crate) fn fetch_password(
         PasswordSource::Secret { name, key } => (name, key),
         PasswordSource::Generated => (&release.names.user_passwords, &user.name),
     };
-    let secret: Option<SecretObject> =
-        fetch_object(&context.tools, &release.target, format!("secret/{name}"))?;
+    let secret = context.tools.api(&release.target).get::<SecretObject>(name).require()?;
     if let Some(password) = secret.and_then(|secret| secret.decode(key)) {
         return Ok(password);
     }
@@ -64,8 +61,8 @@ pub(crate) fn fetch_authority(
         names = [name].into();
     }
 
-    let secrets = context.tools.read(&kubectl::get_secrets(&release.target, names)).permitted()?;
-    let pem: String = objects::read_all::<SecretObject>(&secrets)?
+    let secrets = context.tools.api(&release.target).get_all::<SecretObject>(names).permitted()?;
+    let pem: String = secrets
         .iter()
         .map(TlsSecret::from_secret)
         .filter(|secret| !secret.chain.is_empty())

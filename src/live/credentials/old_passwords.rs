@@ -104,7 +104,8 @@ impl Holder {
 }
 
 /// Asks the brokers in `pods` about the clients that are `wanted`. Makes no call without `changes`.
-/// A broker that doesn't respond, or a namespace that the user can't see, contributes nothing.
+/// If a broker doesn't respond, any pod with an old password may be connected to it. A namespace
+/// whose pods can't be read contributes only its connections.
 pub(crate) fn find_holders(
     context: &Context,
     target: &Target,
@@ -127,7 +128,8 @@ pub(crate) fn find_holders(
     }
 
     let holders = changes.iter().flat_map(|change| {
-        let connections = Connections::of(&clients, change, now);
+        let is_incomplete = clients.brokers.len() < pods.len();
+        let connections = Connections { is_incomplete, ..Connections::of(&clients, change, now) };
         holders_of(change, &connections, &fetch_readers(context, target, change))
     });
     holders.collect()
@@ -140,6 +142,8 @@ struct Connections {
     older: BTreeMap<String, Option<Workload>>,
     /// The pods that have logged in with the new password, as `NAMESPACE/POD`.
     up_to_date: BTreeSet<String>,
+    /// Whether a broker failed to report its connections.
+    is_incomplete: bool,
 }
 
 impl Connections {
@@ -239,7 +243,7 @@ fn holders_of(
     }
 
     // A service mesh hides which pod a connection comes from.
-    let has_untraced = connections.older.values().any(Option::is_none);
+    let has_untraced = connections.is_incomplete || connections.older.values().any(Option::is_none);
     for reader in readers.iter().filter(|it| !connections.up_to_date.contains(&it.pod)) {
         let application = one_line(&reader.workload.to_string());
         let found = Holder {
@@ -250,4 +254,25 @@ fn holders_of(
         holders.insert(application, found);
     }
     holders.into_values().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pod_may_be_connected_to_a_broker_that_did_not_respond() {
+        let time = Timestamp::read("2027-01-01T00:00:00Z").unwrap();
+        let change = PasswordChange { user: "shop".to_owned(), time, places: Vec::new() };
+        let readers = [Reader {
+            pod: "apps/shop-0".to_owned(),
+            workload: Workload::new("StatefulSet", "apps", "shop"),
+            secret: "login".to_owned(),
+        }];
+
+        for is_incomplete in [false, true] {
+            let connections = Connections { is_incomplete, ..Connections::default() };
+            assert_eq!(holders_of(&change, &connections, &readers)[0].is_connected, is_incomplete);
+        }
+    }
 }

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use super::source::source_of;
-use super::{adopt_command, join};
+use super::refusals::{adopt_command, join};
+use super::resolved::source_of;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::state::ClusterState;

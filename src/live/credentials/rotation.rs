@@ -1,6 +1,6 @@
 //! Detects an interrupted secret rotation.
 
-use super::ResolvedCredentials;
+use super::resolved::ResolvedCredentials;
 use crate::context::operation::OperationKind;
 use crate::error::Failure;
 use crate::live::state::{ClusterState, Unfinished};

@@ -6,10 +6,11 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 
 use super::commands;
+use super::resolved::source_of;
 use crate::context::Context;
 use crate::error::{self, ErrorKind, Failure};
-use crate::kube::kubectl;
-use crate::kube::objects::{self, SecretObject};
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::objects::{self, Kind, SecretObject};
 use crate::live::observe::secret_in_cluster;
 use crate::profile::{Profile, SecretSource};
 use crate::rabbitmq::StatusQuery;
@@ -47,15 +48,6 @@ pub(crate) fn try_sources(context: &Context, profile: &Profile) -> Vec<SourceChe
         checks.push(SourceCheck { name: kind, source: source.to_string(), usable });
     }
     checks
-}
-
-pub(crate) fn source_of(profile: &Profile, kind: SecretKind) -> Option<&SecretSource> {
-    match kind {
-        SecretKind::ErlangCookie | SecretKind::NextErlangCookie => {
-            profile.credentials.erlang_cookie.as_ref()
-        }
-        SecretKind::Password | SecretKind::NextPassword => profile.credentials.password.as_ref(),
-    }
 }
 
 /// The profile's variables and files that this machine doesn't have, typically because they belong
@@ -131,8 +123,8 @@ fn may_be_in_use(
     }
 
     // Before a takeover, only the brokers know. The secret is compared with theirs later.
-    let get = kubectl::get(&target, &[format!("statefulset/{}", target.stateful_set)]);
-    Ok(!context.tools.read(&get).require()?.is_empty())
+    let set = context.tools.api(&target).get::<StatefulSet>(&target.stateful_set);
+    Ok(set.require()?.is_some())
 }
 
 fn resolve_with(
@@ -226,17 +218,11 @@ fn fetch_key(
     name: &str,
     key: &str,
 ) -> Result<Secret> {
-    let secret = format!("secret/{name}");
+    let secret = Kind::Secret.named(name).to_string();
     let restored = profile.restored.get(&secret).map(objects::read).transpose()?;
 
-    let get = kubectl::get(&context.target(profile)?, &[secret]);
-    let object: SecretObject = context
-        .tools
-        .read(&get)
-        .parse()?
-        .pop()
-        .or(restored)
-        .ok_or_else(|| missing_secret(kind, name))?;
+    let live = context.tools.api(&context.target(profile)?).get::<SecretObject>(name).require()?;
+    let object = live.or(restored).ok_or_else(|| missing_secret(kind, name))?;
     object.decode(key).with_context(|| format!("Secret `{name}` has no key `{key}`"))
 }
 

@@ -1,7 +1,6 @@
 //! Reads and checks the public parts of a TLS Secret.
 
 use crate::kube::objects::SecretObject;
-use crate::live::state::ClusterState;
 use crate::profile::Profile;
 use crate::system::certificate::Certificate;
 use crate::system::timestamp::Timestamp;
@@ -31,12 +30,6 @@ pub(crate) struct CertificateProblem {
 pub(crate) enum Renewal {
     Rotate(Command),
     Manual(String),
-}
-
-impl ClusterState {
-    pub(crate) fn tls_secret(&self, name: &str) -> Option<&TlsSecret> {
-        self.tls_secrets.iter().find(|secret| secret.name == name)
-    }
 }
 
 impl TlsSecret {

@@ -7,8 +7,7 @@ use anyhow::Result;
 
 use super::generated_passwords::GeneratedPasswords;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::kubectl;
-use crate::kube::objects::{self, SecretObject};
+use crate::kube::objects::{self, Kind, SecretObject};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::state::{ClusterState, Existence};
@@ -114,11 +113,11 @@ pub(crate) fn fetch_passwords(
 
 fn fetch_secrets(tools: &Tools, release: &Release) -> Result<Vec<SecretObject>> {
     let names = release.profile.users.iter().filter_map(ApplicationUser::secret);
-    let names: BTreeSet<String> = names.map(|name| format!("secret/{name}")).collect();
+    let names: BTreeSet<_> = names.collect();
+    let mut secrets = tools.api(&release.target).get_all::<SecretObject>(&names).require()?;
 
-    let names = Vec::from_iter(names);
-    let mut secrets = tools.read(&kubectl::get(&release.target, &names)).parse()?;
-    for restored in names.iter().filter_map(|name| release.profile.restored.get(name)) {
+    let subjects = names.iter().map(|name| Kind::Secret.named(name).to_string());
+    for restored in subjects.filter_map(|subject| release.profile.restored.get(&subject)) {
         secrets.push(objects::read(restored)?);
     }
     Ok(secrets)

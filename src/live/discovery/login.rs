@@ -6,6 +6,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use crate::context::Context;
+use crate::kube::objects::Kind;
 use crate::kube::objects::container::{Container, SecretSource};
 use crate::kube::objects::pod::{PodSpec, Volume};
 use crate::kube::read::Query;
@@ -33,7 +34,7 @@ pub(crate) struct Login {
 
 /// Reads mqctl's Secret, and the Secrets and ConfigMaps that the pod uses.
 pub(crate) fn query(target: &Target, pod: &PodSpec, own_secret: &str) -> Query {
-    let mut names = BTreeSet::from([format!("secret/{own_secret}")]);
+    let mut names = BTreeSet::from([Kind::Secret.named(own_secret).to_string()]);
     for (kind, source) in references(pod) {
         names.insert(format!("{}/{}", kind.to_lowercase(), source.name()));
     }

@@ -9,6 +9,7 @@ use super::failed_read::{FailedRead, Read};
 use super::redactor::Redactor;
 use super::state::{BrokerPod, PodState};
 use crate::kube::kubectl;
+use crate::kube::objects::Kind;
 use crate::kube::objects::pod::ContainerStatus;
 use crate::kube::read::Read::{Absent, Found, Unknown};
 use crate::kube::target::Target;
@@ -166,7 +167,7 @@ impl<'a> LogReader<'a> {
     fn read_file(self, pod: &str, file: &LogFile) -> Result<Option<Logs>, FailedRead> {
         let failed = |error| FailedRead::from_error(Read::Logs, error);
 
-        let query = kubectl::get(self.target, &[format!("pod/{pod}")]);
+        let query = kubectl::get(self.target, &[Kind::Pod.named(pod).to_string()]);
         let found = self.tools.read_unrecorded(&query).require().map_err(|it| failed(it.into()))?;
         let object = found.first().and_then(|it| BrokerPod::read(it, &self.target.container).ok());
         let Some(pod) = object.filter(BrokerPod::is_running) else { return Ok(None) };

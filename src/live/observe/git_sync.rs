@@ -5,6 +5,8 @@
 //! manages the release. Otherwise a forged label could make mqctl suspend somebody else's.
 
 use anyhow::Result;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use strum::VariantArray as _;
 
@@ -16,6 +18,51 @@ use crate::kube::tools::Tools;
 use crate::live::gitops::{GitSync, SyncKind, SyncObject, SyncState};
 use crate::live::ownership;
 use crate::live::state::ClusterState;
+
+/// The fields of an Argo CD or Flux object that say what it manages.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Manager {
+    metadata: Metadata,
+    spec: FluxSpec,
+    status: ManagerStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct FluxSpec {
+    /// Set if it deploys to another cluster.
+    kube_config: Option<IgnoredAny>,
+    target_namespace: Option<String>,
+    release_name: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ManagerStatus {
+    resources: Vec<ArgoResource>,
+    inventory: FluxInventory,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ArgoResource {
+    kind: Option<String>,
+    namespace: String,
+    name: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct FluxInventory {
+    entries: Option<Vec<FluxEntry>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct FluxEntry {
+    id: String,
+}
 
 impl ClusterState {
     /// The Argo CD and Flux objects that have left their mark on the release. There's only more
@@ -63,9 +110,11 @@ impl ClusterState {
 /// Makes no API calls unless one of the tools has left its mark.
 pub(super) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Result<Vec<GitSync>> {
     let Some((kind, Metadata { name, .. })) = state.applied_object() else { return Ok(Vec::new()) };
-    let manages_release = |sync_kind, object: &Value| match sync_kind {
-        SyncKind::Application => has_applied(object, target, &kind, &name),
-        _ => flux_manages(sync_kind, object, target, &kind, &name),
+    let manages_release = |sync_kind, object: &Value| {
+        objects::parse(object).is_ok_and(|manager| match sync_kind {
+            SyncKind::Application => has_applied(&manager, target, &kind, &name),
+            _ => flux_manages(sync_kind, &manager, target, &kind, &name),
+        })
     };
 
     let mut syncs = Vec::new();
@@ -107,43 +156,40 @@ fn candidates(tools: &Tools, target: &Target, mark: &SyncObject) -> Vec<Value> {
     tools.read(&get).visible()
 }
 
-fn has_applied(application: &Value, target: &Target, kind: &str, name: &str) -> bool {
-    let mut resources = application["status"]["resources"].as_array().into_iter().flatten();
-    resources.any(|resource| {
-        resource["name"] == name
-            && resource["namespace"] == target.namespace
-            && resource["kind"].as_str().is_none_or(|listed| listed == kind)
+fn has_applied(application: &Manager, target: &Target, kind: &str, name: &str) -> bool {
+    application.status.resources.iter().any(|resource| {
+        resource.name == name
+            && resource.namespace == target.namespace
+            && resource.kind.as_ref().is_none_or(|listed| listed == kind)
     })
 }
 
 /// Source: Flux documentation, Kustomization, "Inventory".
-fn flux_manages(sync: SyncKind, object: &Value, target: &Target, kind: &str, name: &str) -> bool {
-    let is_for_another_cluster = object["spec"]["kubeConfig"].is_object();
-    if is_for_another_cluster {
+fn flux_manages(sync: SyncKind, object: &Manager, target: &Target, kind: &str, name: &str) -> bool {
+    if object.spec.kube_config.is_some() {
         return false;
     }
 
     // Only recent versions of Flux keep an inventory for a HelmRelease.
-    let Some(entries) = object["status"]["inventory"]["entries"].as_array() else {
+    let Some(entries) = &object.status.inventory.entries else {
         return sync == SyncKind::HelmRelease && installs_release(object, target);
     };
 
     let group = if kind == rabbitmq_cluster::KIND { "rabbitmq.com" } else { "apps" };
     let id = format!("{}_{name}_{group}_{kind}", target.namespace);
-    entries.iter().any(|entry| entry["id"] == id)
+    entries.iter().any(|entry| entry.id == id)
 }
 
 /// Whether a `HelmRelease` installs the target release. Source: Flux documentation, `HelmRelease`,
 /// "Release name" and "Target namespace".
-fn installs_release(object: &Value, target: &Target) -> bool {
-    let spec = &object["spec"];
-    let target_namespace = spec["targetNamespace"].as_str();
-    let namespace = target_namespace.or(object["metadata"]["namespace"].as_str());
+fn installs_release(object: &Manager, target: &Target) -> bool {
+    let Manager { metadata, spec, .. } = object;
+    let namespace = spec.target_namespace.as_ref().unwrap_or(&metadata.namespace);
 
-    let name = match (spec["releaseName"].as_str(), target_namespace) {
-        (Some(name), _) => name.to_owned(),
-        (None, Some(namespace)) => format!("{namespace}-{}", objects::name(object)),
-        (None, None) => objects::name(object).to_owned(),
+    let name = match (&spec.release_name, &spec.target_namespace) {
+        (Some(name), _) => name.clone(),
+        (None, Some(namespace)) => format!("{namespace}-{}", metadata.name),
+        (None, None) => metadata.name.clone(),
     };
-    namespace == Some(&target.namespace) && name == target.release
+    *namespace == target.namespace && name == target.release
 }

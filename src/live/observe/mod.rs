@@ -8,12 +8,12 @@ use super::state::{Existence, VolumeClaim, read_secret, volume_claim};
 use super::{Live, data_location};
 use crate::helm;
 use crate::kube::kubectl;
-use crate::kube::objects::{self, rabbitmq_cluster};
+use crate::kube::objects::manifest::Manifest;
+use crate::kube::objects::{self, SecretObject, rabbitmq_cluster};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::profile::Release;
 use crate::system::secret::SecretStore;
-use crate::system::yaml;
 
 pub(crate) use preconditions::{
     require_can_change, require_can_rotate, require_helm_permissions, require_permissions,
@@ -86,16 +86,17 @@ fn rollback_may_scale(tools: &Tools, live: &Live) -> Result<bool> {
     let previous = pending.revision.parse::<u64>().unwrap_or_default().saturating_sub(1);
     let reply = tools.run(&helm::manifest_of(live.target(), previous))?;
 
-    let before = replicas_in_manifest(&reply.stdout, live.release());
+    let Ok(manifest) = Manifest::parse(&reply.stdout) else { return Ok(true) };
+
+    let before = replicas_in_manifest(&manifest, live.release());
     let now = live.stateful_set.as_ref().map(|set| u64::from(set.replicas));
     let differs = now.zip(before).is_some_and(|(now, before)| now != before);
     Ok(!reply.success() || differs)
 }
 
 /// The `replicas` of the object that runs the brokers: a StatefulSet or a RabbitmqCluster.
-fn replicas_in_manifest(manifest: &str, release: &Release) -> Option<u64> {
-    let documents = yaml::parse_documents(manifest);
-    let workload = documents.iter().find(|object| match objects::kind(object) {
+fn replicas_in_manifest(manifest: &Manifest, release: &Release) -> Option<u64> {
+    let workload = manifest.objects().iter().find(|object| match objects::kind(object) {
         "StatefulSet" => objects::name(object) == release.names.stateful_set,
         kind => kind == rabbitmq_cluster::KIND,
     })?;
@@ -137,8 +138,7 @@ pub(crate) fn secret_in_cluster(
     target: &Target,
     name: &str,
 ) -> Result<Option<SecretStore>> {
-    let found = tools.read(&kubectl::get(target, &[format!("secret/{name}")])).permitted()?;
-    Ok(objects::read_all(&found)?.first().map(read_secret))
+    Ok(tools.api(target).get::<SecretObject>(name).permitted()?.as_ref().map(read_secret))
 }
 
 /// Checks whether there is a statically provisioned volume for every broker. Kubernetes binds those

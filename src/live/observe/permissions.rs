@@ -1,7 +1,7 @@
 //! The permissions that each command needs. mqctl checks them all with the API server before it
 //! changes anything.
 
-use crate::kube::objects::Permission;
+use crate::kube::objects::{Kind, Permission};
 use crate::profile::Profile;
 
 /// Helm stores its release records in Secrets, and mqctl reads pods and logs while waiting for the
@@ -24,16 +24,16 @@ pub(crate) const INSTALL_PERMISSIONS: [Permission; 15] = [
     ("get", "", "persistentvolumeclaims"),
 ];
 
-/// The kinds that only some releases have, as (kind, API group, resource).
-const OPTIONAL_KINDS: [(&str, &str, &str); 8] = [
-    ("NetworkPolicy", "networking.k8s.io", "networkpolicies"),
-    ("Ingress", "networking.k8s.io", "ingresses"),
+/// The kinds that only some releases have.
+const OPTIONAL_KINDS: [Kind; 4] =
+    [Kind::NetworkPolicy, Kind::Ingress, Kind::Role, Kind::RoleBinding];
+
+/// The same for the custom resources of add-ons, as (kind, API group, resource).
+const ADD_ON_KINDS: [(&str, &str, &str); 4] = [
     ("HTTPRoute", "gateway.networking.k8s.io", "httproutes"),
     ("ServiceMonitor", "monitoring.coreos.com", "servicemonitors"),
     ("PodMonitor", "monitoring.coreos.com", "podmonitors"),
     ("PrometheusRule", "monitoring.coreos.com", "prometheusrules"),
-    ("Role", "rbac.authorization.k8s.io", "roles"),
-    ("RoleBinding", "rbac.authorization.k8s.io", "rolebindings"),
 ];
 
 /// The built-in chart's values that enable an object. Each is named after its kind.
@@ -42,8 +42,12 @@ const OPTIONAL_OBJECTS: [&str; 6] =
 
 /// `None` if every install needs the permission anyway, or if mqctl doesn't know the kind.
 pub(crate) fn to_create(kind: &str) -> Option<Permission> {
+    if let Some(kind) = Kind::built_in(kind) {
+        return OPTIONAL_KINDS.contains(&kind).then(|| kind.permission("create"));
+    }
+
     let (_, group, resource) =
-        OPTIONAL_KINDS.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(kind))?;
+        ADD_ON_KINDS.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(kind))?;
     Some(("create", group, resource))
 }
 
@@ -56,10 +60,10 @@ pub(crate) fn install_permissions(profile: &Profile) -> Vec<Permission> {
         }
     }
     if profile.uses_operator() {
-        permissions.push(("create", "rabbitmq.com", "rabbitmqclusters"));
+        permissions.push(Kind::RabbitmqCluster.permission("create"));
     }
     if profile.backup.schedule.is_some() {
-        permissions.push(("create", "batch", "cronjobs"));
+        permissions.push(Kind::CronJob.permission("create"));
     }
     permissions
 }

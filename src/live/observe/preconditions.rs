@@ -7,7 +7,7 @@ use super::permissions::{
 };
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::objects::Permission;
+use crate::kube::objects::{Kind, Permission};
 use crate::kube::op::{Needs, Op};
 use crate::kube::permissions;
 use crate::kube::target::Target;
@@ -114,7 +114,7 @@ fn require_active_namespace(state: &ClusterState, target: &Target) -> Result<()>
         text += &format!(" ({blockers})");
     }
 
-    let namespace = format!("namespace/{}", target.namespace);
+    let namespace = Kind::Namespace.named(&target.namespace).to_string();
     let wait = target.kubectl(&["wait", "--for=delete", &namespace, "--timeout=5m"]);
     Err(Failure::before_changes(ErrorKind::TimedOut, text)
         .hint(wait.comment("then try again"))

@@ -13,7 +13,7 @@ use crate::system::parallel;
 
 use crate::helm::{self, HelmRelease};
 use crate::kube::kubectl;
-use crate::kube::objects::Permission;
+use crate::kube::objects::{Kind, Permission};
 use crate::kube::{objects, operator, permissions};
 use crate::live::journal;
 use crate::live::refusals::require_supported_version;
@@ -129,50 +129,50 @@ impl<'a> StateQuery<'a> {
     pub(super) fn get(&self) -> Query {
         let Release { profile, target, names } = self.release;
 
-        let workload = if profile.is_deployment() { "deployment" } else { "statefulset" };
+        let workload = if profile.is_deployment() { Kind::Deployment } else { Kind::StatefulSet };
         let mut objects = vec![
-            format!("{workload}/{}", names.stateful_set),
-            format!("secret/{}", names.retired),
-            format!("secret/{}", names.secret),
-            format!("lease/{}", names.lease),
-            format!("service/{}", names.external_service),
-            format!("namespace/{}", target.namespace),
+            workload.named(&names.stateful_set),
+            Kind::Secret.named(&names.retired),
+            Kind::Secret.named(&names.secret),
+            Kind::Lease.named(&names.lease),
+            Kind::Service.named(&names.external_service),
+            Kind::Namespace.named(&target.namespace),
         ];
         if profile.uses_operator() {
-            objects.push(operator::object(target));
+            objects.push(Kind::RabbitmqCluster.named(&target.release));
         }
-        objects.extend(names.services.iter().map(|name| format!("service/{name}")));
+        objects.extend(names.services.iter().map(|name| Kind::Service.named(name)));
         objects.dedup();
-        objects.extend(names.pods.iter().map(|name| format!("pod/{name}")));
-        objects.extend(names.claims.iter().map(|name| format!("persistentvolumeclaim/{name}")));
+        objects.extend(names.pods.iter().map(|name| Kind::Pod.named(name)));
+        objects.extend(names.claims.iter().map(|name| Kind::PersistentVolumeClaim.named(name)));
 
-        objects.push(format!("configmap/{}", names.journal));
-        objects.push(format!("configmap/{}", names.evidence));
-        objects.push(format!("configmap/{}", names.start_gate));
+        objects.push(Kind::ConfigMap.named(&names.journal));
+        objects.push(Kind::ConfigMap.named(&names.evidence));
+        objects.push(Kind::ConfigMap.named(&names.start_gate));
 
         if self.is_for_recovery {
-            objects.extend(names.volume_readers.iter().map(|name| format!("pod/{name}")));
+            objects.extend(names.volume_readers.iter().map(|name| Kind::Pod.named(name)));
         }
 
         if let Some(name) = profile.tls_secret() {
-            objects.push(format!("secret/{name}"));
+            objects.push(Kind::Secret.named(name));
         }
         if !profile.secret_value_names().is_empty() {
-            objects.push(format!("secret/{}", names.secret_values));
+            objects.push(Kind::Secret.named(&names.secret_values));
         }
         if profile.generates_passwords() {
-            objects.push(format!("secret/{}", names.user_passwords));
+            objects.push(Kind::Secret.named(&names.user_passwords));
         }
         if profile.certificate.is_generated {
-            objects.push(format!("secret/{}", profile.authority_secret()));
+            objects.push(Kind::Secret.named(&profile.authority_secret()));
         }
         if profile.backup.schedule.is_some() {
-            objects.push(format!("cronjob/{}", BackupJob::name(&target.release)));
+            objects.push(Kind::CronJob.named(&BackupJob::name(&target.release)));
         }
         if let Some(name) = self.storage_class {
-            objects.push(format!("storageclass/{name}"));
+            objects.push(Kind::StorageClass.named(name));
         }
-        kubectl::get(target, &objects)
+        kubectl::get(target, &objects.iter().map(ToString::to_string).collect::<Vec<_>>())
     }
 
     /// # Errors
@@ -203,8 +203,8 @@ impl<'a> StateQuery<'a> {
             lease.is_expired = lease.has_no_holder();
         }
 
-        state.is_secret_hidden = read.is_forbidden(&format!("secret/{}", names.secret));
-        state.is_lease_hidden = read.is_forbidden(&format!("lease/{}", names.lease));
+        state.is_secret_hidden = read.is_forbidden(&Kind::Secret.named(&names.secret).to_string());
+        state.is_lease_hidden = read.is_forbidden(&Kind::Lease.named(&names.lease).to_string());
 
         // These start out as unknown.
         let is_absent = |kind: &str, name: &str| read.is_absent(&format!("{kind}/{name}"));

@@ -3,10 +3,12 @@
 
 use anyhow::Result;
 
+use crate::kube::kubectl;
 use crate::kube::objects::node::{Node, NodeSelector};
+use crate::kube::objects::{self, Kind};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::kube::{kubectl, objects};
+use crate::live::state::pod::PodState;
 use crate::live::state::{ClusterState, VolumeNode};
 use crate::profile::Release;
 
@@ -22,17 +24,24 @@ pub(crate) fn fetch_volume_nodes(
 ) -> Result<()> {
     let Release { target, names, .. } = release;
 
-    for pod in state.pods.iter_mut().filter(|pod| pod.waits_for_volume_node()) {
+    for pod in state.pods.iter_mut().filter(|pod| matches!(pod.state, PodState::Unschedulable(_))) {
         let name = pod.ordinal().and_then(|ordinal| names.claims.get(ordinal));
-        if let Some(claim) = state.claims.iter().find(|claim| Some(&claim.metadata.name) == name) {
-            pod.volume_node = node_of(tools, target, &claim.spec.volume_name)?;
+        let claim = state.claims.iter().find(|claim| Some(&claim.metadata.name) == name);
+        let Some(claim) = claim.filter(|claim| !claim.spec.volume_name.is_empty()) else {
+            continue;
+        };
+
+        // The scheduler gives one reason for each node, so taints can hide the volume.
+        let node = node_of(tools, target, &claim.spec.volume_name)?;
+        if matches!(node, VolumeNode::Lost(_)) || pod.waits_for_volume_node() {
+            pod.volume_node = node;
         }
     }
     Ok(())
 }
 
 fn node_of(tools: &Tools, target: &Target, volume: &str) -> Result<VolumeNode> {
-    let get = kubectl::get(target, &[format!("persistentvolume/{volume}")]);
+    let get = kubectl::get(target, &[Kind::PersistentVolume.named(volume).to_string()]);
     let Some(volume) = tools.read(&get).visible().pop() else {
         return Ok(VolumeNode::Unknown);
     };

@@ -8,7 +8,7 @@ use super::quota::Quotas;
 use crate::chart::refusal::names_pod_field;
 use crate::kube::api::{ApiError, Checked, Denier, DryRun};
 use crate::kube::kubectl;
-use crate::kube::objects::{self, rabbitmq_cluster, stateful_set};
+use crate::kube::objects::{self, Kind, rabbitmq_cluster, stateful_set};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::system::parallel;
@@ -42,7 +42,7 @@ pub(crate) fn of_replacement(tools: &Tools, target: &Target, next: Option<&[Valu
 }
 
 fn judge(tools: &Tools, target: &Target, next: Option<&[Value]>) -> Result<Verdict> {
-    let subject = [format!("statefulset/{}", target.stateful_set)];
+    let subject = [Kind::StatefulSet.named(&target.stateful_set).to_string()];
     let Some(old) = tools.read(&kubectl::get(target, &subject)).require()?.pop() else {
         return Ok(Verdict::Unchecked("the pods have no StatefulSet".to_owned()));
     };
@@ -166,6 +166,6 @@ pub(crate) fn ask(tools: &Tools, target: &Target, pod: &Value) -> Answer {
 
 /// The spec of a policy, if mqctl can read it.
 fn fetch_policy(tools: &Tools, target: &Target, name: &str) -> Option<String> {
-    let query = kubectl::get(target, &[format!("validatingadmissionpolicy/{name}")]);
+    let query = kubectl::get(target, &[Kind::ValidatingAdmissionPolicy.named(name).to_string()]);
     Some(tools.read(&query).visible().pop()?["spec"].to_string())
 }

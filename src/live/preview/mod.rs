@@ -10,6 +10,7 @@ use super::state::{BrokerSet, ClusterState};
 use crate::helm;
 use crate::helm::manifest_diff::ManifestDiff;
 use crate::kube::api::FieldConflict;
+use crate::kube::objects::manifest::{Manifest, Unreadable};
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
@@ -18,7 +19,6 @@ use crate::live::install_options::require_supported_helm;
 use crate::system::parallel;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
-use crate::system::yaml;
 use public::PublicRendering;
 use validation::{Setting, Validator};
 
@@ -55,7 +55,7 @@ pub struct UpgradePreview {
 }
 
 /// Fetches both Helm manifests and the brokers' status in parallel, then validates the new objects
-/// with a server-side dry run.
+/// with a server-side dry run. There's no preview if either manifest is unreadable.
 ///
 /// # Errors
 /// The chart doesn't render with these values, or the API server rejects an object.
@@ -66,15 +66,17 @@ pub(crate) fn preview(
     render: (CommandSpec, bool),
     brokers: Vec<CommandSpec>,
     secrets: &SecretStore,
-) -> Result<(UpgradePreview, Vec<CommandOutput>)> {
+) -> Result<(Result<UpgradePreview, Unreadable>, Vec<CommandOutput>)> {
     let live = state.stateful_set.as_ref();
     let values = &render.0.stdin.0;
     let has_references = values.iter().any(|part| matches!(part, StdinPart::JsonWithReferences(_)));
 
-    let (mut changes, next, broker_replies) =
-        compare(tools, target, state, render, brokers, secrets)?;
-    let rendered = yaml::parse_documents(&next.manifest);
-    let public = next.public.as_deref().map(yaml::parse_documents);
+    let (comparison, broker_replies) =
+        render_and_compare(tools, target, state, render, brokers, secrets)?;
+    let Comparison { mut changes, rendered, previous, public } = match comparison {
+        Ok(comparison) => comparison,
+        Err(unreadable) => return Ok((Err(unreadable), broker_replies)),
+    };
 
     let next_set = public
         .as_ref()
@@ -93,7 +95,6 @@ pub(crate) fn preview(
         changes.redact(&|text| secrets.redact(text) != text);
     }
 
-    let previous = yaml::parse_documents(&next.previous);
     let validator = Validator {
         tools,
         target,
@@ -155,7 +156,7 @@ pub(crate) fn preview(
         objects,
         validation,
     };
-    Ok((preview, broker_replies))
+    Ok((Ok(preview), broker_replies))
 }
 
 /// Validates a revision whose StatefulSet will be created from scratch. Its conflicts are the fields
@@ -185,28 +186,52 @@ pub(crate) fn with_new_stateful_set(
     Ok(validation)
 }
 
-pub(crate) struct NextManifest {
-    manifest: String,
-    /// The deployed manifest, which this one replaces.
-    previous: String,
-    /// A version that is safe to show, if `manifest` was rendered with secrets.
-    public: Option<String>,
+/// The next manifest and the deployed one. Both can contain secrets.
+struct Comparison {
+    changes: ManifestDiff,
+    rendered: Vec<Value>,
+    previous: Vec<Value>,
+    /// A version that is safe to show, if the chart was rendered with secrets.
+    public: Option<Vec<Value>>,
 }
 
-/// Diffs the deployed manifest against the next one. Also returns the next manifest and the
-/// brokers' replies. `may_generate` means the chart may generate certificates, passwords or
-/// timestamps when it renders.
+impl Comparison {
+    fn new(deployed: &str, next: &str, public: Option<&str>) -> Result<Self, Unreadable> {
+        let parse = |text: &str| Manifest::parse(text).map(Manifest::into_objects);
+        let public = public.map(parse).transpose()?;
+        let (rendered, previous) = (parse(next)?, parse(deployed)?);
+
+        let changes = ManifestDiff::between_objects(previous.clone(), rendered.clone());
+        Ok(Self { changes, rendered, previous, public })
+    }
+}
+
+/// Diffs the deployed manifest against the next one. Also returns the brokers' replies.
+/// `may_generate` means the chart may generate certificates, passwords or timestamps when it
+/// renders.
 ///
 /// # Errors
-/// The chart doesn't render with these values.
+/// The chart doesn't render with these values, or a manifest is [`Unreadable`].
 pub(crate) fn compare(
+    tools: &Tools,
+    target: &Target,
+    state: &ClusterState,
+    render: (CommandSpec, bool),
+    brokers: Vec<CommandSpec>,
+    secrets: &SecretStore,
+) -> Result<(ManifestDiff, Vec<CommandOutput>)> {
+    let (comparison, replies) = render_and_compare(tools, target, state, render, brokers, secrets)?;
+    Ok((comparison?.changes, replies))
+}
+
+fn render_and_compare(
     tools: &Tools,
     target: &Target,
     state: &ClusterState,
     (mut render, may_generate): (CommandSpec, bool),
     brokers: Vec<CommandSpec>,
     secrets: &SecretStore,
-) -> Result<(ManifestDiff, NextManifest, Vec<CommandOutput>)> {
+) -> Result<(Result<Comparison, Unreadable>, Vec<CommandOutput>)> {
     let calls = [vec![render.clone()], brokers].concat();
     let (deployed, replies) = parallel::both(
         || Deployed::fetch(tools, target, state.release.get()),
@@ -228,28 +253,37 @@ pub(crate) fn compare(
     };
     let next = helm::read_rendered(&next_reply)?;
 
+    if let Some(public) = &public {
+        public::require_same_shape(&next, public)?;
+    }
+
     let deployed = deployed?.manifest;
-    let mut changes = ManifestDiff::between(&deployed, &next);
+    let mut comparison = match Comparison::new(&deployed, &next, public.as_deref()) {
+        Ok(comparison) => comparison,
+        unreadable => return Ok((unreadable, broker_replies)),
+    };
 
     // Values that change between two renders are generated, and don't justify an upgrade on their
     // own.
-    if may_generate && !changes.objects.is_empty() {
+    if may_generate && !comparison.changes.objects.is_empty() {
         let reply = tools.run_with_secrets(&render, secrets)?;
         if !reply.success() && public.is_some() {
             return Err(public::withheld("Helm could not re-render the chart").into());
         }
 
         let again = helm::read_rendered(&reply)?;
-        let without_generated = ManifestDiff::without_generated(&deployed, &next, &again);
-        if without_generated.objects.is_empty() {
-            changes = without_generated;
+        if let Ok(changes) = ManifestDiff::without_generated(&deployed, &next, &again)
+            && changes.objects.is_empty()
+        {
+            comparison.changes = changes;
         }
     }
 
-    if let Some(public) = &public {
-        changes.mask_unless_in(&ManifestDiff::between(&deployed, public));
+    if let Some(public) = comparison.public.clone() {
+        let shown = ManifestDiff::between_objects(comparison.previous.clone(), public);
+        comparison.changes.mask_unless_in(&shown);
     }
-    Ok((changes, NextManifest { manifest: next, previous: deployed, public }, broker_replies))
+    Ok((Ok(comparison), broker_replies))
 }
 
 /// The objects for the API server to validate. If the StatefulSet has to be recreated, it keeps its

@@ -6,19 +6,19 @@ use serde_json::Value;
 use super::render::render_chart;
 use crate::chart::ChartRef;
 use crate::context::Context;
-use crate::helm::hooks;
+use crate::helm::{self, hooks};
+use crate::kube::objects::manifest::Manifest;
 use crate::kube::{kubectl, objects};
 use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::system::process::Program;
-use crate::system::yaml;
 
 /// The objects of the release, and where mqctl got them from.
 pub(crate) enum ObjectSource {
     ByHelm(Vec<Value>),
     /// Helm is not on PATH.
     ByNames,
-    /// Helm could not read the chart, for this reason.
+    /// Helm could not read the chart, or mqctl its manifest, for this reason.
     Unreached(String),
     /// Helm refused to render the chart, with this error.
     Refused(String),
@@ -46,8 +46,12 @@ pub(crate) fn render_objects(
         return Ok(ObjectSource::Refused(failure.to_string()));
     }
 
+    let mut rendered = match Manifest::parse(helm::printed(&reply)) {
+        Ok(manifest) => manifest.into_objects(),
+        Err(unreadable) => return Ok(ObjectSource::Unreached(unreadable.to_string())),
+    };
+
     // Only `helm test` creates the objects of test hooks.
-    let mut rendered = yaml::parse_documents(&reply.stdout);
     rendered.retain(|object| objects::annotation(object, hooks::ANNOTATION) != Some("test"));
     Ok(ObjectSource::ByHelm(rendered))
 }

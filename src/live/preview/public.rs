@@ -9,8 +9,10 @@ use anyhow::Result;
 
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
+use crate::kube::objects::manifest::Manifest;
 use crate::kube::tools::Tools;
 use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::yaml;
 
 /// The manifest rendered without secrets, or Helm's error.
 pub(super) struct PublicRendering(Result<String>);
@@ -49,10 +51,35 @@ impl PublicRendering {
     }
 }
 
+/// Refuses an object that's only malformed with the real secrets, because the reason would quote
+/// its name. The reason for invalid YAML is just a line number.
+pub(super) fn require_same_shape(real: &str, public: &str) -> Result<(), Failure> {
+    let is_malformed = Manifest::parse(real).is_err() && yaml::stream::parse(real).is_ok();
+    if is_malformed && Manifest::parse(public).is_ok() {
+        return Err(withheld("the chart renders a malformed object"));
+    }
+    Ok(())
+}
+
 /// The error for a problem that only appears with the real secrets.
 pub(super) fn withheld(problem: &str) -> Failure {
     let message =
         format!("{problem} with the real secrets; details are hidden to avoid revealing them");
     Failure::before_changes(ErrorKind::InvalidProfile, message)
         .hint("check the secret values for characters that the chart doesn't quote")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn never_names_an_object_that_is_only_malformed_with_secrets() {
+        let real = "kind: Service\nmetadata: {name: canary, labels: [a]}";
+        let refusal = require_same_shape(real, "kind: Service").unwrap_err();
+        assert!(!refusal.to_string().contains("canary"), "{refusal}");
+
+        assert!(require_same_shape(real, real).is_ok());
+        assert!(require_same_shape("a: b: c", "kind: Service").is_ok());
+    }
 }

@@ -7,11 +7,16 @@ use serde_json::Value;
 
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::objects;
+use crate::kube::objects::container::Container;
+use crate::kube::objects::pod::{Pod, PodSpec};
+use crate::kube::objects::resource_quota::ResourceQuota;
+use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::kube::{kubectl, objects};
 use crate::live::state::VolumeClaim;
 use crate::profile::Release;
+use crate::system::units::parse_thousandths;
 use crate::ui::output::format_bytes;
 
 /// A claim's quota usage.
@@ -51,15 +56,14 @@ impl RequestedVolume {
 
 pub(crate) struct Quotas<'a> {
     target: &'a Target,
-    objects: Vec<Value>,
+    objects: Vec<ResourceQuota>,
 }
 
 impl<'a> Quotas<'a> {
     /// Empty if the user isn't allowed to list quotas. The API server will still enforce them
     /// later.
     pub(crate) fn fetch(tools: &Tools, target: &'a Target) -> Result<Self> {
-        let list = kubectl::list_all(target, "resourcequotas");
-        Ok(Self { target, objects: tools.read(&list).permitted()? })
+        Ok(Self { target, objects: tools.api(target).list().permitted()? })
     }
 
     /// # Errors
@@ -87,15 +91,13 @@ impl<'a> Quotas<'a> {
             return Ok(None);
         }
 
-        let query =
-            kubectl::list_all(self.target, "pods").with_labels(&self.target.broker_selector);
-        let old = tools.read(&query).require()?;
-        let replicas = set["spec"]["replicas"].as_u64().unwrap_or(1);
-        let replaced = u128::from(replicas.min(old.len() as u64));
+        let old = tools.api(self.target).select::<Pod>(&self.target.broker_selector).require()?;
+        let set = objects::read::<StatefulSet>(set)?.spec;
+        let replaced = u128::from(set.replicas.unwrap_or(1)).min(old.len() as u128);
 
         let shortfall = self.shortfall(|resource| {
-            let added = replaced * pod_usage(&set["spec"]["template"]["spec"], resource);
-            (added, old.iter().map(|pod| pod_usage(&pod["spec"], resource)).sum())
+            let added = replaced * pod_usage(&set.template.spec, resource);
+            (added, old.iter().map(|pod| pod_usage(&pod.spec, resource)).sum())
         });
         Ok(shortfall.map(|(_, problem)| problem))
     }
@@ -104,18 +106,13 @@ impl<'a> Quotas<'a> {
     /// many thousandths of a resource are added and removed.
     fn shortfall(&self, usage: impl Fn(&str) -> (u128, u128)) -> Option<(&str, String)> {
         // A quota with a scope may not apply.
-        let applies = |quota: &&Value| {
-            quota["spec"]["scopes"].is_null() && quota["spec"]["scopeSelector"].is_null()
-        };
-
-        for quota in self.objects.iter().filter(applies) {
-            for (resource, hard) in quota["status"]["hard"].as_object().into_iter().flatten() {
+        for quota in self.objects.iter().filter(|quota| !quota.has_scope()) {
+            for (resource, limit) in quota.limits() {
                 let (added, removed) = usage(resource);
-                let used = objects::quantity(&quota["status"]["used"][resource]).unwrap_or(0);
-                let needed = (used + added).saturating_sub(removed);
+                let needed = (quota.used(resource) + added).saturating_sub(removed);
 
-                if added > 0 && objects::quantity(hard).is_some_and(|hard| hard < needed) {
-                    let (name, amount) = (objects::name(quota), format_amount(resource, needed));
+                if added > 0 && limit < needed {
+                    let (name, amount) = (&quota.metadata.name, format_amount(resource, needed));
                     let problem = format!(
                         "quota `{name}` is too low: `{resource}` must be at least {amount}"
                     );
@@ -140,24 +137,19 @@ fn format_amount(resource: &str, thousandths: u128) -> String {
 
 /// A pod's quota usage in thousandths. It may be too low for a template, which has no defaults or
 /// injected sidecars yet.
-fn pod_usage(spec: &Value, resource: &str) -> u128 {
+fn pod_usage(spec: &PodSpec, resource: &str) -> u128 {
     if matches!(resource, "pods" | "count/pods") {
         return 1000;
     }
 
     let (bound, name) = resource.split_once('.').unwrap_or(("requests", resource));
-    let amounts = |list: &str| {
-        let containers = spec[list].as_array().into_iter().flatten();
-        containers.map(|container| {
-            let amount = |bound: &str| objects::quantity(&container["resources"][bound][name]);
-            let keeps_running = container["restartPolicy"] == "Always";
-            (amount(bound).or_else(|| amount("limits")).unwrap_or(0), keeps_running)
-        })
+    let amount = |Container { resources, .. }: &Container| {
+        let request = resources.request(name).filter(|_| bound == "requests");
+        request.or(resources.limit(name)).and_then(parse_thousandths).unwrap_or(0)
     };
 
-    let sidecars = amounts("initContainers").filter(|(_, keeps_running)| *keeps_running);
-    let running = amounts("containers").chain(sidecars).map(|(amount, _)| amount).sum();
-    amounts("initContainers").map(|(amount, _)| amount).fold(running, u128::max)
+    let running = spec.long_running_containers().map(amount).sum();
+    spec.init_containers.iter().map(amount).fold(running, u128::max)
 }
 
 /// Checks the quotas for a plan that creates the profile's claims after deleting some old ones and

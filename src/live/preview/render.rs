@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result};
 use serde_json::Value;
 
 use crate::chart::{PARALLEL, POLICY};
+use crate::error::Failure;
 use crate::helm::HelmRelease;
 use crate::kube::tools::Tools;
 use crate::live::rendered::RenderedRelease;
@@ -32,7 +33,7 @@ pub(crate) fn render_chart(
 /// Renders the release's next revision, with placeholders for its secrets.
 ///
 /// # Errors
-/// The chart doesn't render, or one of its objects belongs to someone else.
+/// The chart doesn't render or is unreadable, or one of its objects belongs to someone else.
 pub(crate) fn render_next(
     tools: &Tools,
     cache: &Path,
@@ -54,7 +55,7 @@ pub(crate) fn render_next(
             template.stdin.0,
         ))?)?
     };
-    Ok(RenderedRelease::parse(&manifest))
+    Ok(RenderedRelease::parse(&manifest).map_err(Failure::from)?)
 }
 
 /// Builds the `helm template` command for these values, and extracts the built-in chart to the

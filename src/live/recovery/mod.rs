@@ -44,7 +44,7 @@ pub fn pass_start_gate(target: &Target, pod: &str) -> Op {
 /// the field, in which case this fails and no pod must be started.
 pub fn require_ordinals(target: &Target, set: &str, start: usize) -> Op {
     let condition = format!("--for=jsonpath={{.spec.ordinals.start}}={start}");
-    let args = ["wait", &format!("statefulset/{set}"), &condition, "--timeout", "5s"];
+    let args = ["wait", &Kind::StatefulSet.named(set).to_string(), &condition, "--timeout", "5s"];
     Op::on_objects(call(target, &args), &["list", "watch"], &[Kind::StatefulSet])
         .with_effect(Effect::Isolated)
 }

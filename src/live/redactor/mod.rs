@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 use crate::kube::kubectl;
 use crate::kube::objects::pod::PodSpec;
-use crate::kube::objects::{self, SecretObject};
+use crate::kube::objects::{self, Kind, SecretObject};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::failed_read::FailedRead;
@@ -75,7 +75,8 @@ impl Redactor {
         credentials: impl IntoIterator<Item = &'a SecretStore>,
     ) -> Self {
         let names = pods.into_iter().flat_map(PodSpec::secret_names);
-        let mut secrets: Vec<String> = names.map(|name| format!("secret/{name}")).collect();
+        let mut secrets: Vec<String> =
+            names.map(|name| Kind::Secret.named(name).to_string()).collect();
         secrets.sort();
         secrets.dedup();
 

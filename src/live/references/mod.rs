@@ -90,8 +90,9 @@ pub(crate) fn check(
 }
 
 /// The brokers' StatefulSet from a rendered chart, or the one that the operator would create.
+/// `None` doesn't prove that there is none, so a guard asks [`RenderedRelease`] instead.
 pub(crate) fn rendered_set(release: &Release, objects: &[Value]) -> Option<StatefulSetSpec> {
-    Some(RenderedRelease::new(objects.to_vec()).stateful_set(release)?.spec.clone())
+    Some(RenderedRelease::new(objects.to_vec()).ok()?.stateful_set(release)?.spec.clone())
 }
 
 /// Whether the pod uses this Secret only for the release's credentials, which mqctl knows.

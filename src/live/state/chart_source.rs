@@ -158,7 +158,7 @@ impl RenderedWorkload {
         });
 
         likely.find_map(|text| {
-            let object = yaml::parse_documents(text).into_iter().find(|object| {
+            let object = yaml::stream::parse(text).ok()?.into_iter().find(|object| {
                 matches!(objects::kind(object), "StatefulSet" | "Deployment")
                     && objects::name(object) == target.stateful_set
             })?;

@@ -7,15 +7,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use strum::Display;
-
 use super::ClusterState;
-use super::backup::{BackupId, BackupRecord};
-use crate::live::MAX_BROKERS;
-use crate::system::dns_names::is_dns_name;
+use super::backup::BackupRecord;
 use crate::system::timestamp::Timestamp;
+
+pub use super::backup::Lineage;
+pub(crate) use super::backup::{BrokerData, DataLoss, LossCause};
 
 const DAY: i64 = 86_400;
 /// How long after a backup detects a loss mqctl recommends the previous backup, in seconds.
@@ -26,59 +23,6 @@ pub(crate) const RECENT_FOR: i64 = 30 * DAY;
 
 /// A lineage is also stored in the journal, where space is limited.
 const MAX_LOSSES: usize = 20;
-const MAX_BYTES: usize = 64 << 10;
-
-/// Whose data a backup contains, and which losses came before it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
-#[serde(default)]
-pub struct Lineage {
-    pub(crate) brokers: Vec<BrokerData>,
-    /// Newest first.
-    pub(crate) losses: Vec<DataLoss>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct BrokerData {
-    pub(crate) pod: String,
-    /// The ID of the backup that first marked this data.
-    pub(crate) data_id: BackupId,
-    /// The broker has messages that aren't replicated anywhere else.
-    pub(crate) has_sole_copies: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
-pub(crate) struct DataLoss {
-    /// The last backup from before the loss.
-    pub(crate) backup: BackupRecord,
-    pub(crate) cause: LossCause,
-    pub(crate) noticed: Timestamp,
-}
-
-#[derive(Clone, Copy, Debug, Display, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum LossCause {
-    #[strum(to_string = "the brokers started over with empty volumes")]
-    AllVolumes,
-    #[strum(to_string = "a broker with unreplicated messages started over with an empty volume")]
-    OneVolume,
-    #[strum(to_string = "a command reported missing data, or a recovery discarded messages")]
-    Command,
-    #[strum(to_string = "the queues that held most of the messages were deleted")]
-    DeletedQueues,
-}
-
-impl Lineage {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.brokers.is_empty() && self.losses.is_empty()
-    }
-
-    pub(crate) fn is_valid(&self) -> bool {
-        self.brokers.len() <= MAX_BROKERS as usize
-            && self.brokers.iter().all(|broker| is_dns_name(&broker.pod))
-            && serde_json::to_vec(self).is_ok_and(|json| json.len() <= MAX_BYTES)
-    }
-}
 
 impl DataLoss {
     pub(crate) fn new(backup: &BackupRecord, cause: LossCause, noticed: Timestamp) -> Self {

@@ -205,6 +205,10 @@ impl<T> Existence<Vec<T>> {
 }
 
 impl ClusterState {
+    pub(crate) fn tls_secret(&self, name: &str) -> Option<&TlsSecret> {
+        self.tls_secrets.iter().find(|secret| secret.name == name)
+    }
+
     /// Whether the release is installed but has no brokers, or has one that isn't ready.
     pub(crate) fn is_outage(&self) -> bool {
         self.release.is_present() && self.ready().count() < self.pods.len().max(1)

@@ -262,14 +262,17 @@ impl BrokerPod {
         self.is_running() && started.is_some_and(|started| since > Some(started.plus(DELAY)))
     }
 
-    /// Whether the scheduler ruled out nodes because they can't reach the pod's volume.
+    /// Whether the pod's volume is on a lost node, or the scheduler ruled out nodes that can't reach
+    /// it.
     pub fn waits_for_volume_node(&self) -> bool {
-        self.scheduler_reasons().any(is_about_volume)
+        matches!(self.volume_node, VolumeNode::Lost(_))
+            || self.scheduler_reasons().any(is_about_volume)
     }
 
     /// Whether the pod is waiting for its local volume's node, and that node is deleted or
     /// unreachable. If the node couldn't be read, goes by the scheduler's reasons. Any unrelated
-    /// reason, other than a control plane taint, could mean that the node is still there.
+    /// reason, other than a control plane taint, could mean that the node is still there. So could
+    /// any taint from Kubernetes 1.35 on, because the scheduler no longer names it.
     pub fn has_lost_its_node(&self) -> bool {
         if self.volume_node != VolumeNode::Unknown {
             return matches!(self.volume_node, VolumeNode::Lost(_));

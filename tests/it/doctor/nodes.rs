@@ -64,6 +64,16 @@ fn the_node_of_the_volume_decides_the_fix() {
 }
 
 #[test]
+fn finds_a_lost_node_whatever_the_scheduler_says() {
+    let world = waiting_for(HOSTNAME);
+    let message = "0/3 nodes are available: 3 node(s) had untolerated taint(s).";
+    let condition = json!({"type": "PodScheduled", "status": "False", "message": message});
+    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &json!({"conditions": [condition]})));
+    world.object("node.n3", &node("Unknown", false));
+    assert_eq!(findings(&world)[0]["code"], "NODE-LOST");
+}
+
+#[test]
 fn a_node_that_cannot_be_read_is_not_lost() {
     let world = waiting_for(HOSTNAME);
     world.respond("kubectl * get nodes *", 1, "", "Error from server (Forbidden): nodes");
