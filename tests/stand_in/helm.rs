@@ -82,14 +82,18 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
 
 /// Makes a record that mqctl wrote the release's first revision.
 pub(crate) fn learn_of_record(cluster: &Cluster, secret: &crate::cluster::Object) {
-    let packed = STANDARD.decode(STANDARD.decode(&secret.data["release"]).unwrap()).unwrap();
-    let record: Value = serde_json::from_reader(flate2::read::GzDecoder::new(&packed[..])).unwrap();
+    let record = unpack_record(secret).unwrap();
 
     let [name, version] = ["name", "version"].map(|key| &record["chart"]["metadata"][key]);
     let chart = format!("{}-{}", name.as_str().unwrap(), version.as_str().unwrap());
     let release = json!({"name": record["name"], "revision": "1", "status": "deployed", "chart": chart, "updated": ""});
     cluster.write("release", &release.to_string());
     cluster.write("manifest", record["manifest"].as_str().unwrap());
+}
+
+fn unpack_record(secret: &crate::cluster::Object) -> Option<Value> {
+    let packed = STANDARD.decode(STANDARD.decode(secret.data.get("release")?).ok()?).ok()?;
+    serde_json::from_reader(flate2::read::GzDecoder::new(&packed[..])).ok()
 }
 
 /// The file for the revision that the call names, such as `manifest.2`, or else the general one.
@@ -234,17 +238,44 @@ fn find<'a>(values: &'a Value, keys: &[&str]) -> Option<&'a str> {
     })
 }
 
+/// Leaves the files in `skipped-by-uninstall` alone, as Helm 4.3 does with objects that lack its
+/// ownership metadata.
 fn uninstall(cluster: &Cluster, release: &str) -> Reply {
-    cluster.remove("release");
-    for file in [
+    let mut files = vec![
+        "release".to_owned(),
         format!("statefulset.{release}"),
         format!("service.{release}"),
         format!("service.{release}-headless"),
-    ] {
-        cluster.remove(&file);
-    }
-    for (_, file) in crate::kubectl::pods_of(cluster, "cluster", release) {
-        cluster.remove(&file);
+    ];
+    let pods = crate::kubectl::pods_of(cluster, "cluster", release);
+    files.extend(pods.into_iter().map(|(_, file)| file));
+    files.extend(recorded_files(cluster, release).unwrap_or_default());
+
+    let skipped = cluster.in_world("skipped-by-uninstall").unwrap_or_default();
+    for file in files {
+        if !skipped.split_whitespace().any(|name| name == file) {
+            cluster.remove(&file);
+        }
     }
     Reply::default()
+}
+
+/// The objects in the release's latest record, except for those that are marked to be kept.
+fn recorded_files(cluster: &Cluster, release: &str) -> Option<Vec<String>> {
+    const POLICY: &str = "helm.sh/resource-policy";
+
+    let prefix = format!("secret.sh.helm.release.v1.{release}.v");
+    let records = cluster.files(&prefix).into_iter();
+    let latest = records.max_by_key(|file| file[prefix.len()..].parse::<u32>().ok())?;
+    let record = unpack_record(&cluster.object(&latest)?)?;
+
+    let file_of = |document: &str| {
+        let object: Value = serde_yaml::from_str(document).ok()?;
+        let (kind, name) = (object["kind"].as_str()?, object["metadata"]["name"].as_str()?);
+        let file = format!("{}.{name}", kind.to_lowercase());
+
+        let is_kept = |object: &Value| object["metadata"]["annotations"][POLICY] == "keep";
+        (!is_kept(&object) && !is_kept(&cluster.json(&file)?)).then_some(file)
+    };
+    Some(record["manifest"].as_str()?.split("\n---").filter_map(file_of).collect())
 }

@@ -13,6 +13,7 @@
 //! | a restarted broker serves worse than before | `rollout`, before the next one stops |
 //! | applications don't come back | the engine's roll call, between two stops and at the end |
 //! | Argo CD, Flux or the operator would undo the steps | the engine suspends them or has the user do it, based on each call's [`Effect`](crate::kube::op::Effect) |
+//! | Helm skips an object that it should uninstall | `uninstall`, before the next step |
 //! | the release is protected | the engine asks for its name at a terminal before any destructive step |
 
 pub(crate) mod guards;
@@ -29,4 +30,5 @@ pub(crate) mod shutdown;
 pub(crate) mod start;
 pub(crate) mod statefulset;
 pub(crate) mod stuck_pods;
+mod uninstall;
 pub(crate) mod volumes;

@@ -4,9 +4,9 @@ use super::guards::{self, WHEN_DELETED};
 use super::kubectl::{self, Grace};
 use super::shutdown::{self, Shutdown};
 use super::volumes::{BrokerVolume, SetAside};
-use super::{old_mounts, statefulset};
+use super::{old_mounts, statefulset, uninstall};
 use crate::engine::helper_pod;
-use crate::engine::{Action, Danger, Loss, Step, Verb};
+use crate::engine::{Danger, Loss, Step, Verb};
 use crate::error::Failure;
 use crate::helm;
 use crate::kube::annotations::BOOTED_TAG;
@@ -38,9 +38,8 @@ pub(crate) fn purge(live: &Live, step: Step) -> Vec<Step> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
-fn run_uninstall(live: &Live, mut step: Step) -> Step {
-    step.actions.insert(0, Action::Do(helm::uninstall(live.target())));
-    step
+fn run_uninstall(live: &Live, step: Step) -> Step {
+    uninstall::prepend(step, live.target(), helm::uninstall(live.target()))
 }
 
 /// Rolls back an interrupted upgrade. This replaces any pods that the upgrade already changed.
@@ -151,7 +150,8 @@ fn uninstall_keeping(live: &Live, kept: &Kept) -> Option<Step> {
     }
 
     // Helm refuses to uninstall a release twice.
-    let step = step.run(helm::uninstall_keeping_history(live.target()));
+    let step =
+        uninstall::prepend(step, live.target(), helm::uninstall_keeping_history(live.target()));
     (release.status != "uninstalled").then_some(step)
 }
 

@@ -170,6 +170,9 @@ pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<
     let state = lease::observe_when_free(context, &query)?;
     require_permissions(&state, target)?;
     require_own_release(profile, &state)?;
+    if purge {
+        require_no_leftover_brokers(release, &state)?;
+    }
 
     // Helm must be able to uninstall the release.
     if state.release.is_present() {
@@ -184,6 +187,20 @@ pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<
         plan.steps.extend(delete_kept_secrets(context, &state)?);
     }
     Ok((plan, state))
+}
+
+/// An earlier uninstall may have skipped the StatefulSet, which would outlive its volumes. The
+/// operator's StatefulSet goes away with the RabbitmqCluster.
+fn require_no_leftover_brokers(release: &Release, state: &ClusterState) -> Result<(), Failure> {
+    let Release { profile, target, .. } = release;
+    if target.has_operator || !state.release.is_missing() || state.stateful_set.is_none() {
+        return Ok(());
+    }
+
+    let set = Kind::StatefulSet.named(&target.stateful_set).to_string();
+    let delete =
+        target.kubectl(&["delete", &set]).comment("or this, if an uninstall left it behind");
+    Err(not_adopted(profile, state).hint(delete))
 }
 
 fn delete_kept_secrets(context: &Context, live: &Live) -> Result<Vec<Step>> {

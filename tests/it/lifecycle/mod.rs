@@ -6,4 +6,5 @@ mod expiring_queues;
 mod rebuild;
 mod restart;
 mod scale;
+mod skipped_objects;
 mod stop_start;
