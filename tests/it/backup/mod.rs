@@ -24,6 +24,7 @@ mod images;
 mod interruptions;
 mod old_release;
 mod rehearsal;
+mod restic;
 mod retention;
 mod schedule;
 

@@ -20,9 +20,33 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 /// Releases may share a repository, which restic locks while pruning. Keep the wait short, because
 /// a broker may be down the whole time.
 const AWAIT_LOCK: &str = "--retry-lock=2m";
-/// Source: restic documentation, Scripting, "Exit codes". Before 0.17 both were 1.
+/// Source: restic documentation, Scripting, "Exit codes". Before 0.17 all were 1.
 const NO_REPOSITORY: i32 = 10;
+const LOCKED: i32 = 11;
 const WRONG_PASSWORD: i32 = 12;
+
+/// Variables that are meant for the user's own backups, and that would break ours. restic gets all
+/// others, because its backends, rclone, ssh and a password command can log in with any of them.
+/// `--repo` overrides `RESTIC_REPOSITORY`.
+///
+/// Source: restic documentation, Scripting, "Environment Variables", and `restic init --help`.
+const HIDDEN_VARIABLES: [&str; 11] = [
+    // Hides the snapshots of all other hosts.
+    "RESTIC_HOST",
+    // Conflicts with `--repo`.
+    "RESTIC_REPOSITORY_FILE",
+    // Adds progress reports to the output.
+    "RESTIC_PROGRESS_FPS",
+    // These describe a second repository, which `init` refuses.
+    "RESTIC_FROM_REPOSITORY",
+    "RESTIC_FROM_REPOSITORY_FILE",
+    "RESTIC_FROM_PASSWORD",
+    "RESTIC_FROM_PASSWORD_FILE",
+    "RESTIC_FROM_PASSWORD_COMMAND",
+    "RESTIC_FROM_KEY_HINT",
+    "RESTIC_REPOSITORY2",
+    "RESTIC_REPOSITORY_FILE2",
+];
 
 /// The repository's directory, unless it's on a server.
 pub(super) fn local_dir(repository: &str) -> Option<&Path> {
@@ -87,7 +111,12 @@ impl Restic<'_> {
         let tag = format!("--tag={TAG}{key}");
         let name = format!("--stdin-filename={name}");
         let args = ["backup", "--quiet", AWAIT_LOCK, "--host=mqctl", &tag, "--stdin", &name];
-        self.0.write_input(&self.command(&args), write)
+
+        // A stream's error has restic's message, but not its exit code.
+        self.0.write_input(&self.command(&args), write).map_err(|error| {
+            let is_locked = error.to_string().contains("repository is already locked");
+            if is_locked { locked(self.1).into() } else { error }
+        })
     }
 
     pub(super) fn get<T>(
@@ -108,13 +137,18 @@ impl Restic<'_> {
 
     fn command(&self, args: &[&str]) -> CommandSpec {
         let command = CommandSpec::new(Program::Restic, [&["--repo", self.1], args].concat());
-        CommandSpec { subcommand: Some(args[0].to_owned()), ..command.with_timeout(TIMEOUT) }
+        CommandSpec {
+            subcommand: Some(args[0].to_owned()),
+            hidden_variables: HIDDEN_VARIABLES.map(str::to_owned).into(),
+            ..command.with_timeout(TIMEOUT)
+        }
     }
 
     fn require(&self, reply: CommandOutput) -> Result<CommandOutput> {
         let repository = self.1;
         let failure = match reply.code {
             Some(0) => return Ok(reply),
+            Some(LOCKED) => locked(repository),
             Some(WRONG_PASSWORD) => Failure::new(
                 ErrorKind::PermissionDenied,
                 format!("wrong password for `{repository}`"),
@@ -140,4 +174,11 @@ impl Restic<'_> {
         };
         Err(failure.into())
     }
+}
+
+/// mqctl removes stale locks before each backup, so the lock's holder is probably still running.
+fn locked(repository: &str) -> Failure {
+    Failure::new(ErrorKind::Failed, format!("`{repository}` is locked by another restic process"))
+        .hint("wait for it to finish, then run the same command again")
+        .hint("if it was killed, its lock expires after 30 minutes, and `restic unlock` then removes it")
 }
