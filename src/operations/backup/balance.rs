@@ -9,11 +9,12 @@ use std::mem;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::counts::STOPPING_SECONDS;
 use super::manifest::Manifest;
 use crate::rabbitmq::message_counts::{CountedQueue, MessageCounts, Route};
 use crate::rabbitmq::queues::{QueueName, QueueType};
 
+/// The longest it normally takes a broker to stop after a count.
+pub(super) const STOPPING_SECONDS: u64 = 30;
 /// In milliseconds, like all times here.
 const STOPPING: u64 = 1000 * STOPPING_SECONDS;
 /// No real chain of dead-letter queues is longer, but one in a forged backup could be.

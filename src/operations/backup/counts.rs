@@ -11,9 +11,10 @@ use serde::Serialize;
 
 use super::balance::{self, Balance};
 use super::delays::{self, Holds};
+use super::expiring;
 use super::manifest::Manifest;
+use super::older_formats::NO_TIME;
 use super::repository::Backup;
-use super::{expiring, older_formats};
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
@@ -30,9 +31,6 @@ use crate::ui::page::{Page, Table};
 const SETTLING: Duration = Duration::from_secs(30);
 /// The table is limited to this many queues. JSON output includes all of them.
 const MAX_ROWS: usize = 20;
-
-/// The longest it normally takes a broker to stop after a count.
-pub(super) const STOPPING_SECONDS: u64 = 30;
 
 /// Counts the messages, retrying until every queue responds.
 pub(super) fn fetch(run: &Execution<'_>, pod: &str) -> Result<MessageCounts> {
@@ -51,7 +49,7 @@ pub(crate) struct CountComparison(Vec<Balance>);
 
 impl CountComparison {
     fn new(manifest: &Manifest, now: &MessageCounts) -> Self {
-        let mut balances = balance::reconcile(&older_formats::completed(manifest, now), now);
+        let mut balances = balance::reconcile(&completed(manifest, now), now);
         balances.sort_by_key(|balance| Reverse((balance.is_lost, balance.counted)));
         Self(balances)
     }
@@ -148,4 +146,31 @@ impl Task for CompareCounts {
         run.report.set(comparison);
         Ok(())
     }
+}
+
+/// The earliest manifests don't say which messages can expire, or where they go. The restored
+/// queues do, and without that, expired messages would be reported as missing.
+fn completed(manifest: &Manifest, now: &MessageCounts) -> Manifest {
+    let began = u64::try_from(manifest.began.0).unwrap_or(0).saturating_mul(1000);
+    let restored = now.by_name();
+
+    let mut manifest = manifest.clone();
+    for saved in manifest.queues.iter_mut().filter(|queue| queue.counted_at == NO_TIME) {
+        saved.counted_at = began;
+        // This was estimated from the whole cluster's delivery rate.
+        if saved.consumers == 0 {
+            saved.in_flight = saved.unacked;
+        }
+
+        let Some(queue) = restored.get(&saved.id) else { continue };
+        saved.message_ttl = queue.message_ttl;
+        saved.first_expiry =
+            (queue.message_ttl.is_some() || queue.route.is_some()).then_some(began);
+        saved.route.clone_from(&queue.route);
+        if let Some((id, route)) = queue.route.as_ref().and_then(|id| now.routes.get_key_value(id))
+        {
+            manifest.routes.insert(id.clone(), route.clone());
+        }
+    }
+    manifest
 }

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::archive::ASSUMED_RATE;
 use super::manifest::Manifest;
+use super::mount::ASSUMED_RATE;
 use crate::engine::{Step, Verb};
 use crate::kube::op::Op;
 use crate::kube::target::Target;

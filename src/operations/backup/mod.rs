@@ -8,6 +8,7 @@ pub mod create;
 pub(crate) mod delays;
 mod expiring;
 pub mod manifest;
+mod mount;
 pub(crate) mod move_volumes;
 pub(crate) mod offer;
 mod older_formats;

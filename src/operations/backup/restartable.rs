@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use super::archive::{Mount, connection_lost};
+use super::mount::{Mount, connection_lost};
 use crate::engine::execution::Execution;
 use crate::kube::target::Target;
 use crate::system::process::CommandSpec;

@@ -8,9 +8,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::archive::ASSUMED_RATE;
 use super::attachments::{self, files};
 use super::create::planner::RESTART;
+use super::mount::ASSUMED_RATE;
 use super::repository::PASSWORD_VARIABLES;
 use super::scheduled_run;
 use super::volumes::{MAX_COPY_SECONDS, POD_RESTART_SECONDS, Volumes};
@@ -20,7 +20,7 @@ use crate::engine::{Guard, Step, Verb, backlog};
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
-use crate::kube::objects::{Kind, ObjectName};
+use crate::kube::objects::{Kind, ObjectName, SecretObject};
 use crate::kube::target::Target;
 use crate::live::refusals::refusal;
 use crate::live::state::ClusterState;
@@ -90,7 +90,8 @@ pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value])
     }
 
     // A restore may create the Secret in an earlier step.
-    let is_restored = |name: &String| profile.restored.get(&format!("secret/{name}")).is_some();
+    let is_restored =
+        |name: &String| profile.restored.get(&Kind::Secret.named(name).to_string()).is_some();
     if let Some(name) = profile.backup.secret.clone().filter(|name| !is_restored(name)) {
         step.guards.push(Arc::new(JobSecret { target: target.clone(), name }));
     }
@@ -131,18 +132,18 @@ impl Guard for JobSecret {
     fn check(&self, context: &Context) -> Result<Vec<Text>> {
         let Self { target, name } = self;
 
-        let get = kubectl::get(target, &[format!("secret/{name}")]);
-        let Ok(found) = context.tools.read(&get).require() else {
+        let Ok(found) = context.tools.api(target).get::<SecretObject>(name).require() else {
             return Ok(vec![
                 format!("could not check that the backup Secret `{name}` exists").into(),
             ]);
         };
 
-        let has_password =
-            |secret: &Value| PASSWORD_VARIABLES.iter().any(|key| secret["data"].get(key).is_some());
+        let has_password = |secret: &SecretObject| {
+            PASSWORD_VARIABLES.iter().any(|key| secret.data.contains_key(*key))
+        };
         let create =
             target.kubectl(&["create", "secret", "generic", name, "--from-env-file=restic.env"]);
-        let (problem, fix) = match found.first() {
+        let (problem, fix) = match &found {
             Some(secret) if has_password(secret) => return Ok(Vec::new()),
             Some(_) => {
                 let print = create.args(["--dry-run=client", "--output=yaml"]);

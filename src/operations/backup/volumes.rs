@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::archive::Mount;
+use super::mount::Mount;
 use crate::engine::helper_pod::{self, HelperPod, container};
 use crate::engine::helper_pods::StartHelperPod;
 use crate::engine::{Condition, Step};

@@ -11,7 +11,7 @@ use crate::engine::execution::Execution;
 use crate::error::Failure;
 use crate::kube::api::ApiError;
 use crate::kube::kubectl;
-use crate::kube::objects::{self, Kind, stateful_set};
+use crate::kube::objects::{Kind, stateful_set};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
@@ -67,13 +67,15 @@ impl Task for CreateMissingPods {
 /// Returns the outcome for each pod that it tried to create.
 pub(super) fn create(run: &Execution<'_>) -> Result<Vec<(String, Result<(), Failure>)>> {
     let (target, names) = (&run.plan.target, &run.plan.names);
-    let mut wanted = vec![format!("statefulset/{}", names.stateful_set)];
-    wanted.extend(names.pods.iter().map(|pod| format!("pod/{pod}")));
-    wanted.extend(names.claims.iter().map(|claim| format!("persistentvolumeclaim/{claim}")));
+    let mut wanted = vec![Kind::StatefulSet.named(&names.stateful_set).to_string()];
+    wanted.extend(names.pods.iter().map(|pod| Kind::Pod.named(pod).to_string()));
+    wanted.extend(
+        names.claims.iter().map(|claim| Kind::PersistentVolumeClaim.named(claim).to_string()),
+    );
 
     let found = run.read(&kubectl::get(target, &wanted)).require()?;
     let state = ClusterState::from_objects(&found, names)?;
-    let Some(set) = found.iter().find(|it| objects::kind(it) == "StatefulSet") else {
+    let Some(set) = found.iter().find(|it| Kind::of(it) == Some(Kind::StatefulSet)) else {
         return Ok(Vec::new());
     };
 

@@ -14,6 +14,7 @@ use crate::engine::execution::{Execution, timed_out};
 use crate::engine::{Task, wait};
 use crate::kube::annotations::DATA_SINCE;
 use crate::kube::kubectl;
+use crate::kube::objects::persistent_volume::PersistentVolume;
 use crate::kube::objects::{self, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -35,8 +36,7 @@ pub(crate) fn old_claims_selector(target: &Target) -> String {
 /// Reads the claims that have been set aside.
 pub(crate) fn fetch_old_claims(context: &Context, target: &Target) -> Result<Vec<VolumeClaim>> {
     let selector = old_claims_selector(target);
-    let list = kubectl::list_all(target, "persistentvolumeclaims").with_labels(&selector);
-    Ok(context.tools.read(&list).parse()?)
+    Ok(context.tools.api(target).select(&selector).require()?)
 }
 
 /// A dry run that fails unless the user is allowed to rename the claims of these
@@ -114,10 +114,8 @@ impl Task for KeepAside {
         let target = &run.plan.target;
         let Self(kept) = self;
 
-        let volume = fetch(run, "persistentvolume", &kept.volume)?.unwrap_or_default();
-        let holder = &volume["spec"]["claimRef"];
-        if holder["namespace"] != target.namespace.as_str() || holder["name"] != kept.claim.as_str()
-        {
+        let holder = fetch_volume(run, &kept.volume)?.unwrap_or_default().spec.claim_ref;
+        if holder.namespace != target.namespace || holder.name != kept.claim {
             return Ok(());
         }
 
@@ -129,7 +127,7 @@ impl Task for KeepAside {
 }
 
 fn require_claim(run: &Execution<'_>, name: &str, volume: &str) -> Result<Value> {
-    let claim = fetch(run, "persistentvolumeclaim", name)?;
+    let claim = fetch_claim(run, name)?;
     let claim = claim.filter(|claim| volume_of(claim) == volume);
     claim.with_context(|| format!("PVC `{name}` is no longer bound to volume `{volume}`"))
 }
@@ -176,16 +174,15 @@ fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
     let volume = volume_of(former);
 
     // A claim can refer to any volume in the cluster, even one it can't bind to.
-    let manifest = fetch(run, "persistentvolume", volume)?.unwrap_or_default();
-    let holder = &manifest["spec"]["claimRef"];
+    let holder = fetch_volume(run, volume)?.unwrap_or_default().spec.claim_ref;
     ensure!(
-        holder["namespace"] == target.namespace.as_str()
-            && (holder["name"] == objects::name(former) || holder["name"] == name),
+        holder.namespace == target.namespace
+            && (holder.name == objects::name(former) || holder.name == name),
         "PVC `{}` refers to a volume that belongs to another claim",
         objects::name(former)
     );
 
-    if let Some(existing) = fetch(run, "persistentvolumeclaim", name)? {
+    if let Some(existing) = fetch_claim(run, name)? {
         // This claim is left over from an interrupted rename. If that rename went the other way,
         // the claim has lost its volume, and Kubernetes will only rebind it by UID.
         ensure!(volume_of(&existing) == volume, "PVC `{name}` is already bound to another volume");
@@ -197,8 +194,10 @@ fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
     }
 
     let is_bound = wait::poll(run, run.plan.timeout, || {
-        let renamed = fetch(run, "persistentvolumeclaim", name)?.unwrap_or_default();
-        Ok(Some(renamed["status"]["phase"] == "Bound" && volume_of(&renamed) == volume))
+        let renamed = run.context.tools.api(target).get::<VolumeClaim>(name).require()?;
+        Ok(Some(
+            renamed.is_some_and(|it| it.status.phase == "Bound" && it.spec.volume_name == volume),
+        ))
     })?;
     if !is_bound {
         return Err(timed_out(format!("PVC `{name}` was not bound to volume `{volume}`")).into());
@@ -235,9 +234,14 @@ pub(crate) fn delete(target: &Target, claim: &str) -> Op {
     kubectl::delete(target, &[Kind::PersistentVolumeClaim.named(claim)])
 }
 
-/// Returns `None` if the object doesn't exist.
-pub(crate) fn fetch(run: &Execution<'_>, kind: &str, name: &str) -> Result<Option<Value>> {
-    Ok(run.read(&kubectl::get(&run.plan.target, &[format!("{kind}/{name}")])).require()?.pop())
+/// Returns the claim's whole manifest, because a rename copies its `spec`.
+pub(crate) fn fetch_claim(run: &Execution<'_>, name: &str) -> Result<Option<Value>> {
+    let claim = Kind::PersistentVolumeClaim.named(name).to_string();
+    Ok(run.read(&kubectl::get(&run.plan.target, &[claim])).require()?.pop())
+}
+
+pub(crate) fn fetch_volume(run: &Execution<'_>, name: &str) -> Result<Option<PersistentVolume>> {
+    Ok(run.context.tools.api(&run.plan.target).get(name).require()?)
 }
 
 pub(crate) fn volume_of(claim: &Value) -> &str {

@@ -8,7 +8,7 @@ use crate::helm::manifest_diff::object_name;
 use crate::helm::record::ReleaseRecord;
 use crate::helm::{self, record_secrets};
 use crate::kube::kubectl;
-use crate::kube::objects::{self, SecretObject};
+use crate::kube::objects::{SecretObject, manifest};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::credentials::chart_secrets;
@@ -18,7 +18,7 @@ use crate::system::process::StdinPart;
 
 pub(crate) fn fetch(tools: &Tools, target: &Target, revision: u64) -> Result<RenderedRelease> {
     let reply = tools.run(&helm::manifest_of(target, revision))?;
-    Ok(RenderedRelease::parse(&helm::read_manifest(&reply)?))
+    Ok(RenderedRelease::parse(&helm::read_manifest(&reply)?)?)
 }
 
 /// Clears the status that a killed Helm left behind. The usual rollback wouldn't do, because it
@@ -48,7 +48,14 @@ pub(super) fn clear_pending(run: &Execution<'_>) -> Result<()> {
 pub(super) fn list_objects_of(run: &Execution<'_>, revision: u64) -> Result<()> {
     let Some(latest) = fetch_latest(run)? else { return Ok(()) };
     let old = fetch(&run.context.tools, &run.plan.target, revision)?;
-    let listed = RenderedRelease::parse(latest.manifest());
+    let listed = match RenderedRelease::parse(latest.manifest()) {
+        Ok(listed) => listed,
+        // The rollback may still work, and Helm says so if it doesn't.
+        Err(unreadable) => {
+            run.progress.message(&format!("Leaving Helm's record as it is: {unreadable}"));
+            return Ok(());
+        }
+    };
 
     let missing: Vec<&Value> =
         old.objects().iter().filter(|it| listed.find(&object_name(it)).is_none()).collect();
@@ -63,8 +70,7 @@ pub(super) fn list_objects_of(run: &Execution<'_>, revision: u64) -> Result<()> 
 pub(super) fn update_secrets_of(run: &Execution<'_>, revision: u64) -> Result<()> {
     let (tools, target) = (&run.context.tools, &run.plan.target);
     let old = fetch(tools, target, revision)?;
-    let recorded: Vec<SecretObject> =
-        old.of_kind("Secret").map(objects::read).collect::<Result<_, _>>()?;
+    let recorded = manifest::all_among::<SecretObject>(old.objects())?;
 
     let mut names = chart_secrets::names(&recorded);
     names.retain(|name| is_dns_name(name));

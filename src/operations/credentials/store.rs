@@ -1,7 +1,7 @@
 //! Steps that store secrets, for every plan that may be the first to need them.
 
 use super::credentials_secret::CredentialsSecret;
-use super::rotate;
+use super::rotate::planner::change_password;
 use crate::engine::{Action, LocalChange, Step, Verb};
 use crate::live::credentials::{CredentialOrigin, ResolvedCredentials};
 use crate::live::state::ClusterState;
@@ -78,7 +78,7 @@ pub(crate) fn list(kinds: &[SecretKind]) -> String {
 /// without the password.
 pub(crate) fn apply_password(secret: &CredentialsSecret<'_>, state: &ClusterState) -> [Step; 2] {
     let user = &secret.release.profile.credentials.username;
-    let (op, step) = rotate::planner::change_password(&secret.release.target, state, user);
+    let (op, step) = change_password(&secret.release.target, state, user);
 
     [
         step.action(Action::RepeatWhileBooting(op)),

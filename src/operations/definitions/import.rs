@@ -2,33 +2,23 @@
 
 use std::path::PathBuf;
 
-use super::tasks::{ImportDefinitions, compare_definitions};
+use super::tasks::{ImportDefinitions, compare_definitions, import_op};
 use super::{backup, kept_passwords};
 use crate::definitions::harm::{ClientHarm, Harm};
-use crate::definitions::{
-    CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import, OtherPasswords,
-};
+use crate::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
 use crate::engine::{Action, Caveat, Danger, Impact, Loss, Plan, Step, Verb};
 use crate::error::Failure;
-use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::state::BrokerSet;
 use crate::operations::definitions::prune::Pruning;
-use crate::rabbitmq;
 use crate::text::Text;
 use crate::text::plurals::named;
-
-pub(crate) fn op(target: &Target, pod: &str, definitions: &DefinitionsFile) -> Op {
-    let keeps_passwords = definitions.other_passwords == OtherPasswords::Keep;
-    rabbitmq::definitions::import(definitions.clone(), definitions.administrator(), keeps_passwords)
-        .op(target, pod)
-}
 
 /// Returns the action that imports the definitions through this pod.
 pub(crate) fn action(target: &Target, pod: &str, definitions: &DefinitionsFile) -> Action {
     ImportDefinitions {
-        op: op(target, pod, definitions),
+        op: import_op(target, pod, definitions),
         definitions: definitions.clone(),
         pod: pod.to_owned(),
     }

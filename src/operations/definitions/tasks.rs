@@ -9,7 +9,9 @@ use anyhow::Result;
 use super::backup;
 use crate::chart::ResourceNames;
 use crate::context::Context;
-use crate::definitions::{Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile};
+use crate::definitions::{
+    Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile, OtherPasswords,
+};
 use crate::engine::execution::Execution;
 use crate::engine::{Action, Task};
 use crate::error::{ErrorKind, Failure, kind_of};
@@ -143,7 +145,7 @@ fn import_until_complete(
                 Attempt { remaining: names.len(), were_all_running: are_all_running(run, pod)? };
             let only = Some(Arc::new(names.into_iter().collect()));
             let rest = DefinitionsFile { only, ..file.clone() };
-            import(run, &super::import::op(target, pod, &rest), &rest, pod)?;
+            import(run, &import_op(target, pod, &rest), &rest, pod)?;
             last_attempt = Some(attempt);
         }
     })
@@ -194,4 +196,10 @@ pub(crate) fn retry<T>(
         context.stop_if_interrupted()?;
         pause = (pause * 2).min(MAX_PAUSE);
     }
+}
+
+pub(crate) fn import_op(target: &Target, pod: &str, definitions: &DefinitionsFile) -> Op {
+    let keeps_passwords = definitions.other_passwords == OtherPasswords::Keep;
+    rabbitmq::definitions::import(definitions.clone(), definitions.administrator(), keeps_passwords)
+        .op(target, pod)
 }

@@ -117,10 +117,10 @@ impl AddressCheck {
     /// The Service's latest event gives the reason. If a LoadBalancer Service has no events, the
     /// cluster has no controller for it.
     fn explain_no_address(&self, run: &Execution<'_>, service: &Service) -> Result<Failure> {
-        let listed = run.read(&kubectl::list_all(&run.plan.target, "events")).require();
+        let listed = run.context.tools.api(&run.plan.target).list().require();
         let has_events = listed.is_ok();
         let listed = listed.unwrap_or_default();
-        let event = events::newest_message(&objects::read_all(&listed)?, &service.metadata.uid);
+        let event = events::newest_message(&listed, &service.metadata.uid);
 
         let is_node_port = service.service_type() == "NodePort";
         let reason = match event.as_deref() {

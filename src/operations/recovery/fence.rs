@@ -17,8 +17,6 @@ use crate::diagnosis::outage::strategy::Strategy;
 use crate::engine::{Guard, Step, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::kubectl;
-use crate::kube::objects;
 use crate::kube::objects::node::Node;
 use crate::kube::target::Target;
 use crate::live::journal::recovery::CutOffBroker;
@@ -239,9 +237,7 @@ impl OldBrokersGone {
     /// A Node that was deleted or can't be read proves nothing.
     fn has_stopped(&self, context: &Context, broker: &CutOffBroker) -> bool {
         let Some(name) = &broker.node else { return false };
-        let found = context.tools.read(&kubectl::get(&self.target, &[format!("node/{name}")]));
-        let node: Node =
-            found.visible().pop().and_then(|node| objects::parse(&node).ok()).unwrap_or_default();
+        let node = context.tools.api(&self.target).get::<Node>(name).visible().unwrap_or_default();
 
         // A namespace's admin can't read Nodes, but can see the next pod start on the same one.
         let successor = self.pods.iter().find(|it| it.name == broker.pod && it.node == broker.node);

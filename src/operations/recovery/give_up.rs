@@ -279,10 +279,10 @@ fn require_held(pods: Vec<String>) -> Action {
     Action::call(move |run| {
         let Plan { target, names, .. } = run.plan;
         let mut wanted = vec![
-            format!("statefulset/{}", names.stateful_set),
-            format!("configmap/{}", names.start_gate),
+            Kind::StatefulSet.named(&names.stateful_set).to_string(),
+            Kind::ConfigMap.named(&names.start_gate).to_string(),
         ];
-        wanted.extend(pods.iter().map(|pod| format!("pod/{pod}")));
+        wanted.extend(pods.iter().map(|pod| Kind::Pod.named(pod).to_string()));
 
         let found = run.read(&kubectl::get(target, &wanted)).require()?;
         let state = ClusterState::from_objects(&found, names)?;

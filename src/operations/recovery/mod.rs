@@ -33,7 +33,7 @@ use crate::text::plurals::count;
 use crate::text::{Text, mqctl, text};
 use deployed_chart::DeployedChart;
 use queues::check::{count_queue_messages, wait_for_queue_leaders};
-use queues::repair::RestoreMembers;
+use queues::members::RestoreMembers;
 use start_first::ForceBootMethod;
 
 pub mod abandon;
@@ -52,6 +52,7 @@ mod reread;
 pub(crate) mod run;
 pub(crate) mod save_evidence;
 mod secrets;
+pub(crate) mod selected_strategy;
 pub(crate) mod selection;
 pub mod start_first;
 mod start_together;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 
 use super::deployed_chart::DeployedChart;
-use super::selection::SelectedStrategy;
+use super::selected_strategy::SelectedStrategy;
 use super::start_first::ForceBootMethod;
 use crate::chart::ChartRef;
 use crate::context::Context;
@@ -28,6 +28,7 @@ use crate::kube::objects;
 use crate::kube::objects::Permission;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::objects::{Kind, SecretObject};
 use crate::live::credentials::{self, UnfinishedRotation};
 use crate::live::failed_read::{FailedRead, Read};
 use crate::live::journal::recovery::{CutOffBroker, RecoveryInProgress};
@@ -520,9 +521,10 @@ fn fetch_missing_secrets(
         return Ok(missing);
     }
 
-    let objects: Vec<String> = needed.iter().map(|secret| format!("secret/{secret}")).collect();
-    let read = context.tools.read(&kubectl::get(&release.target, &objects));
-    missing.extend(needed.into_iter().filter(|name| read.is_absent(&format!("secret/{name}"))));
+    let read = context.tools.api(&release.target).get_all::<SecretObject>(&needed);
+    missing.extend(
+        needed.into_iter().filter(|name| read.is_absent(&Kind::Secret.named(name).to_string())),
+    );
     Ok(missing)
 }
 

@@ -7,7 +7,7 @@ use anyhow::Result;
 use serde_json::json;
 
 use super::backup_data::COPY_SECONDS;
-use super::queues::repair::RestoreMembers;
+use super::queues::members::RestoreMembers;
 use super::{Recovery, RecoveryInput};
 use crate::chart::ResourceNames;
 use crate::diagnosis::outage::evidence::absence::Absence;

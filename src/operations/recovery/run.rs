@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use super::deployed_chart::DeployedChart;
 use super::outage::{Outage, OutageQuery};
-use super::selection::SelectedStrategy;
+use super::selected_strategy::SelectedStrategy;
 use super::start_first::ForceBootMethod;
 use super::{volume_reader, way_forward};
 use crate::context::Context;
@@ -12,7 +12,7 @@ use crate::diagnosis::outage::strategy::{Strategy, tried};
 use crate::engine::{Impact, journal};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
-use crate::kube::{kubectl, objects};
+use crate::kube::objects::pod::Pod;
 use crate::live::credentials;
 use crate::live::journal::TimedOutStrategy;
 use crate::live::observe::permissions::RECOVER_PERMISSIONS;
@@ -163,11 +163,10 @@ fn remember_outcome(
 /// chance then, and ruling it out could get one recommended that loses data.
 fn is_still_preparing(context: &Context, release: &Release) -> bool {
     let Release { target, names, .. } = release;
-    let pods: Vec<String> =
-        names.volume_readers.iter().chain(&names.pods).map(|pod| format!("pod/{pod}")).collect();
-    let Ok(found) = context.tools.read(&kubectl::get(target, &pods)).require() else { return true };
+    let pods = names.volume_readers.iter().chain(&names.pods);
+    let Ok(found) = context.tools.api(target).get_all::<Pod>(pods).require() else { return true };
 
-    found.iter().any(|pod| {
-        !names.is_broker_pod(objects::name(pod)) || pod["metadata"]["deletionTimestamp"].is_string()
+    found.iter().any(|Pod { metadata, .. }| {
+        !names.is_broker_pod(&metadata.name) || metadata.deletion_timestamp.is_some()
     })
 }

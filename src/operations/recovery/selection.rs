@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use super::outage::Outage;
 use super::replace::needing_new_claims;
-use super::start_first::ForceBootMethod;
+pub(crate) use super::selected_strategy::SelectedStrategy;
 use super::way_forward;
 use crate::context::Context;
 use crate::diagnosis::outage::evidence::BrokerEvidence;
@@ -13,37 +13,8 @@ use crate::diagnosis::outage::strategy::{
     Keep, Request, Strategy, StrategyDetails, StrategyOption, evaluate, evaluate_all, recommended,
 };
 use crate::error::{ErrorKind, Failure};
-use crate::live::journal::recovery::RecoveryInProgress;
 use crate::text::mqctl;
 use crate::ui::output;
-
-pub(crate) struct SelectedStrategy {
-    pub(crate) strategy: Strategy,
-    pub(crate) details: StrategyDetails,
-    pub(crate) force_boot_method: ForceBootMethod,
-    /// The strategy is abandoned instead of carried out.
-    pub(crate) abandons: bool,
-    /// The user has said that the lost brokers' machines are off.
-    pub(crate) is_powered_off: bool,
-}
-
-impl SelectedStrategy {
-    pub(crate) fn new(strategy: Strategy, details: StrategyDetails) -> Self {
-        Self {
-            strategy,
-            details,
-            force_boot_method: ForceBootMethod::Live,
-            abandons: false,
-            is_powered_off: false,
-        }
-    }
-}
-
-impl From<RecoveryInProgress> for SelectedStrategy {
-    fn from(note: RecoveryInProgress) -> Self {
-        Self::new(note.strategy, note.details)
-    }
-}
 
 /// Selects the strategy and broker that the user asked for. They replace a recovery in progress if
 /// the evidence allows it. Otherwise, that recovery continues.

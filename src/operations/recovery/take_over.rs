@@ -4,7 +4,7 @@
 use anyhow::Result;
 
 use super::Recovery;
-use super::queues::check::CountCheck;
+use super::queues::check::{CountCheck, list};
 use crate::chart::ResourceNames;
 use crate::diagnosis::outage::evidence::BrokerEvidence;
 use crate::diagnosis::outage::evidence::broker_reading::RaftSupport;
@@ -17,7 +17,7 @@ use crate::live::recovery;
 use crate::rabbitmq::membership::{self, Split};
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueName};
-use crate::text::plurals::{count, named};
+use crate::text::plurals::count;
 
 /// What happens to the queues without the `lost` pods, in one sentence per kind of loss.
 pub(crate) fn consequences(queues: Option<&ClusterQueues>, lost: &[String]) -> Vec<String> {
@@ -58,10 +58,6 @@ fn without_copies(queues: &ClusterQueues, lost: &[String]) -> Vec<QueueName> {
 
 fn surviving(brokers: &[String], lost: &[String]) -> usize {
     brokers.iter().filter(|broker| !lost.contains(&pod_of(broker))).count()
-}
-
-pub(super) fn list(queues: &[QueueName]) -> String {
-    named(&queues.iter().map(QueueName::to_string).collect::<Vec<_>>())
 }
 
 impl Recovery<'_> {

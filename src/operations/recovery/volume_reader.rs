@@ -18,8 +18,9 @@ use crate::engine::report::TaskOutput;
 use crate::engine::{Plan, Step, Task, Verb, helper_pods, wait};
 use crate::kube::api::Denier;
 use crate::kube::kubectl;
+use crate::kube::objects::manifest::Manifest;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
-use crate::kube::objects::{self, Event};
+use crate::kube::objects::{Event, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::preview::render::render_chart;
@@ -27,7 +28,7 @@ use crate::live::state::{BrokerPod, ClusterState};
 use crate::profile::Release;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
-use crate::system::{clock, units, yaml};
+use crate::system::{clock, units};
 use crate::text::plurals;
 use crate::text::text;
 use crate::ui::output;
@@ -216,7 +217,7 @@ fn render_stateful_set(context: &Context, request: &ReadRequest<'_>) -> Option<V
         render_chart(&context.tools, &context.cache().ok()?, request.release, request.state)
             .ok()?;
     let name = &request.release.names.stateful_set;
-    let mut set = rendered_stateful_set(&yaml::parse_documents(&reply.stdout), name)?;
+    let mut set = rendered_stateful_set(Manifest::parse(&reply.stdout).ok()?.objects(), name)?;
 
     let pod = set.pointer_mut("/spec/template/spec")?.as_object_mut()?;
     // The service account was deleted with the release, and the image may not be the one that has
@@ -338,8 +339,7 @@ fn collect_output(run: &Execution<'_>, task: &ReadVolumes) -> Result<Vec<Result<
 
     let mut events = Vec::new();
     if !is_done {
-        let listed = context.tools.read(&kubectl::list_all(target, "events"));
-        events = objects::read_all(&listed.visible())?;
+        events = context.tools.api(target).list::<Event>().visible();
     }
     let now = Timestamp(context.now().as_second());
 
@@ -383,7 +383,8 @@ fn explain_no_output(helper: &str, pods: &[BrokerPod]) -> String {
 }
 
 fn fetch_pods(context: &Context, target: &Target, helpers: &[String]) -> Result<Vec<BrokerPod>> {
-    let names: Vec<String> = helpers.iter().map(|helper| format!("pod/{helper}")).collect();
+    let names: Vec<String> =
+        helpers.iter().map(|helper| Kind::Pod.named(helper).to_string()).collect();
     let pods = context.tools.read(&kubectl::get(target, &names)).require()?;
     pods.iter().map(|pod| Ok(BrokerPod::read(pod, helper_pod::CONTAINER)?)).collect()
 }

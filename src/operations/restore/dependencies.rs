@@ -57,11 +57,23 @@ impl Dependencies {
         let reply = render_chart(&context.tools, &context.cache()?, &release, state)?;
         let rendered = RenderedRelease::parse(helm::read_template(&reply)?);
         if release.profile.rehearsal_of.is_some() {
-            rehearsal::require_isolated(original, backup, &rendered, starts_links)?;
+            let rendered = rendered.as_ref().map_err(rehearsal::unchecked_isolation)?;
+            rehearsal::require_isolated(original, backup, rendered, starts_links)?;
         }
 
-        // The messages can be restored without the attachments if the cluster has the objects.
         let mut warnings = Vec::new();
+        let objects = match &rendered {
+            Ok(rendered) => rendered.objects(),
+            Err(unreadable) => {
+                let warning = format!(
+                    "could not check which Secrets and ConfigMaps the pods need: {unreadable}"
+                );
+                warnings.push(warning.into());
+                &[]
+            }
+        };
+
+        // The messages can be restored without the attachments if the cluster has the objects.
         let attachments = Attachments::read(backup).unwrap_or_else(|error| {
             warnings.push(format!("{error:#}; restoring without it").into());
             Attachments::default()
@@ -69,8 +81,8 @@ impl Dependencies {
         let mut dependencies = Self { release, attachments, warnings };
 
         let (local, _) = original.profile.secrets_files().read()?;
-        let unavailable = dependencies.select_objects(context, rendered.objects(), &local)?;
-        dependencies.require_complete(context, state, rendered.objects(), &local, &unavailable)?;
+        let unavailable = dependencies.select_objects(context, objects, &local)?;
+        dependencies.require_complete(context, state, objects, &local, &unavailable)?;
         Ok(dependencies)
     }
 

@@ -11,8 +11,8 @@ use crate::engine::{Danger, Step, Task, Verb};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::api::{ApiError, Checked};
-use crate::kube::kubectl;
-use crate::kube::objects;
+use crate::kube::objects::Kind;
+use crate::kube::objects::persistent_volume::PersistentVolume;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::Live;
@@ -98,9 +98,9 @@ fn retain_existing(
     let target = live.target();
     let names: Vec<&str> = wanted.iter().map(|it| it.volume.as_str()).collect();
     let objects: Vec<String> =
-        names.iter().map(|name| format!("persistentvolume/{name}")).collect();
+        names.iter().map(|name| Kind::PersistentVolume.named(name).to_string()).collect();
 
-    let read = context.tools.read(&kubectl::get(target, &objects));
+    let read = context.tools.api(target).get_all::<PersistentVolume>(&names);
     if objects.iter().any(|name| read.is_forbidden(name)) {
         return Err(missing_permission(live.release()).into());
     }
@@ -122,8 +122,8 @@ fn retain_existing(
     }
 
     let mut existing = read.require()?;
-    existing.retain(|volume| volume["metadata"]["deletionTimestamp"].is_null());
-    wanted.retain(|it| existing.iter().any(|volume| objects::name(volume) == it.volume));
+    existing.retain(|volume| volume.metadata.deletion_timestamp.is_none());
+    wanted.retain(|it| existing.iter().any(|volume| volume.metadata.name == it.volume));
     Ok(wanted)
 }
 

@@ -5,6 +5,7 @@ use serde_json::Value;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::manifest_diff::object_name;
 use crate::kube::objects;
+use crate::kube::objects::manifest::Unreadable;
 use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
 use crate::operations::backup::repository::Backup;
@@ -86,6 +87,14 @@ pub(super) fn require_isolated(
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(
         "in a copy of the profile, remove the addresses and list the plugins under `plugins`",
     ))
+}
+
+/// Unlike a real restore, a rehearsal can wait, and it could take over production's traffic.
+pub(super) fn unchecked_isolation(unreadable: &Unreadable) -> Failure {
+    let message =
+        format!("could not check that the rehearsal is isolated from production: {unreadable}");
+    Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint("correct the chart or its values, then run the same command again")
 }
 
 /// Whether the object requests a hostname, IP address or node port that production may be using.

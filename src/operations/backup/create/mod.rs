@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 
-use super::archive::Mount;
 use super::attachments::collect::Collected;
 use super::manifest::{FORMAT, Manifest};
+use super::mount::Mount;
 use super::offer;
 use super::repository::{Backup, Entry, Repository};
 use super::retention::{self, Retention};

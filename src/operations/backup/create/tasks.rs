@@ -10,14 +10,16 @@ use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::engine::{Action, Task};
-use crate::kube::kubectl;
+use crate::kube::objects::pod::Pod;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::backup::BackupRecord;
-use crate::operations::backup::archive::{self, Mount};
-use crate::operations::backup::counts::{self, STOPPING_SECONDS};
+use crate::operations::backup::archive;
+use crate::operations::backup::balance::STOPPING_SECONDS;
+use crate::operations::backup::counts;
 use crate::operations::backup::delays;
 use crate::operations::backup::manifest::Manifest;
+use crate::operations::backup::mount::{Mount, connection_lost};
 use crate::operations::backup::repository::{Backup, Entry, MANIFEST, Repository};
 use crate::rabbitmq::backup::renew_watchdog;
 use crate::rabbitmq::delays::DelayFlow;
@@ -179,7 +181,7 @@ impl Task for CopyVolume {
         let archive = tools.retrying(&run.plan.target, &mut || {
             repository.put(entry, &copy.archive(), &mut |file| {
                 tools.streaming(&run.plan.target)?.read_output(&pack, &mut |tar| {
-                    archive::transfer(run, copy, tar, file, archive::connection_lost)
+                    archive::transfer(run, copy, tar, file, connection_lost)
                 })
             })
         })?;
@@ -201,10 +203,7 @@ impl CopyVolume {
     fn is_still_stopped(&self, run: &Execution<'_>, pod: &str) -> Result<bool> {
         let target = &run.plan.target;
         if self.mount.pod != pod {
-            return Ok(run
-                .read(&kubectl::get(target, &[format!("pod/{pod}")]))
-                .require()?
-                .is_empty());
+            return Ok(run.context.tools.api(target).get::<Pod>(pod).require()?.is_none());
         }
 
         // Even a boot that failed has changed the files.

@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::archive::ASSUMED_RATE;
 use super::create;
+use super::mount::ASSUMED_RATE;
 use super::restartable::Restartable;
 use super::volumes::{self, MAX_COPY_SECONDS, POD_RESTART_SECONDS, Volumes};
 use crate::chart::{ChartRef, ResourceNames};

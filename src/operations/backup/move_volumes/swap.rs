@@ -7,11 +7,14 @@ use serde_json::{Value, json};
 use crate::chart::ResourceNames;
 use crate::engine::Task;
 use crate::engine::execution::Execution;
+use crate::kube::objects::pod::Pod;
 use crate::kube::objects::{self, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::VolumeClaim;
-use crate::operations::brokers::volumes::{self, FINAL_METADATA, fetch, volume_of};
+use crate::operations::brokers::volumes::{
+    self, FINAL_METADATA, fetch_claim, fetch_volume, volume_of,
+};
 use crate::profile::Release;
 
 pub(super) fn new_name(claim: &str) -> String {
@@ -52,7 +55,7 @@ impl Task for SwapVolumes {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let target = &run.plan.target;
-        let Some(new) = fetch(run, "persistentvolumeclaim", &new_name(&self.claim))? else {
+        let Some(new) = fetch_claim(run, &new_name(&self.claim))? else {
             ensure!(!self.is_copied, "the new volume for `{}` is gone", self.claim);
             return Ok(());
         };
@@ -62,11 +65,10 @@ impl Task for SwapVolumes {
             "PVC `{name}` was not created by mqctl"
         );
 
-        let present = fetch(run, "persistentvolumeclaim", &self.claim)?;
+        let present = fetch_claim(run, &self.claim)?;
         if let Some(old) = present.filter(|present| volume_of(present) != volume_of(&new)) {
-            let volume = fetch(run, "persistentvolume", volume_of(&old))?
-                .context("the old volume is gone")?;
-            let has_begun = volume["spec"]["claimRef"]["name"] != self.claim.as_str();
+            let volume = fetch_volume(run, volume_of(&old))?.context("the old volume is gone")?;
+            let has_begun = volume.spec.claim_ref.name != self.claim;
             if !has_begun && !self.is_copied {
                 return run.require(volumes::delete(target, name).command()).map(drop);
             }
@@ -86,7 +88,8 @@ impl SwapVolumes {
         for (pod, _) in
             names.pods.iter().zip(&names.claims).filter(|(_, claim)| **claim == self.claim)
         {
-            ensure!(fetch(run, "pod", pod)?.is_none(), "`{pod}` started while it was being copied");
+            let found = run.context.tools.api(&run.plan.target).get::<Pod>(pod).require()?;
+            ensure!(found.is_none(), "`{pod}` started while it was being copied");
         }
         Ok(())
     }

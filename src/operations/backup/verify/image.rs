@@ -7,7 +7,6 @@ use anyhow::Result;
 
 use crate::context::Context;
 use crate::helm::privileges::repository_of;
-use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::operations::backup::manifest::Manifest;
 use crate::profile::Release;
@@ -21,9 +20,7 @@ pub(crate) fn is_familiar(context: &Context, live: &Release, manifest: &Manifest
         return Ok(true);
     }
 
-    let get = kubectl::get(target, &[format!("statefulset/{}", names.stateful_set)]);
-    let objects = context.tools.read(&get).permitted()?;
-    let set = StatefulSet::find(&objects, &names.stateful_set)?;
+    let set = context.tools.api(target).get::<StatefulSet>(&names.stateful_set).permitted()?;
 
     Ok(set.as_ref().and_then(StatefulSet::broker_container).is_some_and(|broker| {
         broker.image.as_deref().map(repository_of) == Some(saved)

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::archive::{Mount, Unpack};
+use super::archive::Unpack;
 use super::counts;
 use super::delays::Holds;
 use super::manifest::Manifest;
+use super::mount::Mount;
 use super::repository::Backup;
 use crate::context::Context;
 use crate::engine::{Condition, LocalChange, Plan, Step, Verb};

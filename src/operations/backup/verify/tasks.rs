@@ -51,7 +51,7 @@ impl Task for BootCopies {
 }
 
 fn fetch_pods(run: &Execution<'_>) -> Result<Vec<Pod>> {
-    Ok(run.read(&kubectl::list_all(&run.plan.target, "pods")).parse()?)
+    Ok(run.context.tools.api(&run.plan.target).list().require()?)
 }
 
 /// Builds an `erl_inetrc` that resolves each old node name to its copy, and nothing else.

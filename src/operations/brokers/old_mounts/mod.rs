@@ -19,6 +19,7 @@ use crate::engine::{Action, Step, Task, Verb};
 use crate::helm;
 use crate::helm::manifest_diff::FROZEN_CONFIG;
 use crate::kube::kubectl;
+use crate::kube::objects::manifest::Manifest;
 use crate::kube::objects::pod::{Pod, PodSpec};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{Kind, ObjectName};
@@ -28,7 +29,6 @@ use crate::kube::tools::Tools;
 use crate::live::Live;
 use crate::system::dns_names::is_dns_name;
 use crate::system::process::{CommandSpec, StdinPart};
-use crate::system::yaml;
 use object::{KEPT_FOR, Mountable};
 
 mod object;
@@ -230,8 +230,10 @@ impl Task for FollowUp {
             Moment::AfterHelm => put_back(target, &kept),
             Moment::BeforeRollback(revision) => delete_returning(run, target, kept, revision)?,
             Moment::Finished => {
-                let current = fetch_revision(run, &helm::manifest(target))?;
-                let pods: Vec<Pod> = run.read(&kubectl::list_all(target, "pods")).parse()?;
+                let Some(current) = fetch_revision(run, &helm::manifest(target))? else {
+                    return Ok(());
+                };
+                let pods = run.context.tools.api(target).list::<Pod>().require()?;
                 let in_use: Vec<_> = pods.iter().flat_map(|pod| mounts(&pod.spec)).collect();
                 kept.iter().filter_map(|it| clean_up(target, it, &current, &in_use)).collect()
             }
@@ -250,8 +252,15 @@ fn fetch_kept(tools: &Tools, target: &Target) -> Result<Vec<Mountable>> {
     Ok(found.iter().filter_map(Mountable::read).filter(|it| it.is_kept_for(target)).collect())
 }
 
-fn fetch_revision(run: &Execution<'_>, manifest: &CommandSpec) -> Result<Vec<Value>> {
-    Ok(yaml::parse_documents(&helm::read_manifest(&run.run(manifest)?)?))
+/// Returns `None` if the manifest is unreadable. Whatever was kept then stays, which does no harm.
+fn fetch_revision(run: &Execution<'_>, manifest: &CommandSpec) -> Result<Option<Vec<Value>>> {
+    match Manifest::parse(&helm::read_manifest(&run.run(manifest)?)?) {
+        Ok(manifest) => Ok(Some(manifest.into_objects())),
+        Err(unreadable) => {
+            run.progress.message(&format!("Keeping the old pods' configuration: {unreadable}"));
+            Ok(None)
+        }
+    }
 }
 
 fn put_back(target: &Target, kept: &[Mountable]) -> Vec<Op> {
@@ -277,6 +286,8 @@ fn delete_returning(
 
     let current = fetch_revision(run, &helm::manifest(target))?;
     let earlier = fetch_revision(run, &helm::manifest_of(target, revision))?;
+    let Some((current, earlier)) = current.zip(earlier) else { return Ok(Vec::new()) };
+
     let returning = kept.into_iter().map(|object| object.name).filter(|name| {
         Mountable::find(&current, name).is_none() && Mountable::find(&earlier, name).is_some()
     });

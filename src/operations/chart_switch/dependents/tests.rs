@@ -1,6 +1,6 @@
 use super::*;
+use crate::kube::objects::manifest::Manifest;
 use crate::kube::read::Read;
-use crate::system::yaml;
 
 const OLD: &str = "
 kind: StatefulSet
@@ -63,7 +63,8 @@ spec:
 
 /// Returns one line for each omission, all of which must be breaking.
 fn compare(live: &str, next: &str) -> String {
-    let [live, deployed, next] = [live, OLD, next].map(yaml::parse_documents);
+    let [live, deployed, next] =
+        [live, OLD, next].map(|text| Manifest::parse(text).unwrap().into_objects());
     let [old, new] = [&deployed, &next].map(|it| objects::read::<StatefulSet>(&it[0]).unwrap());
     let pods = ["q-0".to_owned(), "q-1".to_owned()];
 

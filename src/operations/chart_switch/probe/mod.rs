@@ -195,7 +195,7 @@ impl Ids {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum ProbeOutcome {
     Pending,
     Passed,
     Obstacle(String),
@@ -228,12 +228,12 @@ fn wait_for_verdict(
             wait::show_helper(run, &helper);
 
             match judge(&helper, &broker.name, must_start) {
-                Verdict::Passed => {}
-                Verdict::Pending => pending = Some(helper),
-                Verdict::Unknown(reason) => {
+                ProbeOutcome::Passed => {}
+                ProbeOutcome::Pending => pending = Some(helper),
+                ProbeOutcome::Unknown(reason) => {
                     unknown = Some(format!("the helper pod `{name}` did not run: {reason}"));
                 }
-                Verdict::Obstacle(clause) => {
+                ProbeOutcome::Obstacle(clause) => {
                     obstacle = Some(clause);
                     return Ok(Some(true));
                 }
@@ -255,7 +255,7 @@ fn wait_for_verdict(
 
 /// With `must_start`, the broker's image also has to run as the template's user. Injected sidecars
 /// are ignored.
-fn judge(helper: &BrokerPod, broker: &str, must_start: bool) -> Verdict {
+fn judge(helper: &BrokerPod, broker: &str, must_start: bool) -> ProbeOutcome {
     let status = &helper.object.status;
     let mut own = helper.object.spec.containers.iter().filter(|it| {
         it.name == helper_pod::CONTAINER || it.name.starts_with(helper_pod::IMAGE_CONTAINER)
@@ -265,7 +265,7 @@ fn judge(helper: &BrokerPod, broker: &str, must_start: bool) -> Verdict {
         if let Some(error) = status.container(&container.name).and_then(ContainerStatus::pull_error)
         {
             let image = container.image.as_deref().unwrap_or_default();
-            return Verdict::Obstacle(format!("`{broker}` cannot pull `{image}`: {error}"));
+            return ProbeOutcome::Obstacle(format!("`{broker}` cannot pull `{image}`: {error}"));
         }
     }
 
@@ -273,20 +273,22 @@ fn judge(helper: &BrokerPod, broker: &str, must_start: bool) -> Verdict {
         own.all(|it| status.container(&it.name).is_some_and(ContainerStatus::has_image));
     let stage = Stage::of(status);
     if has_images && (!must_start || stage == Stage::Succeeded) {
-        return Verdict::Passed;
+        return ProbeOutcome::Passed;
     }
 
     // Only a pod that its node rejected or killed has a message.
     if status.phase == "Failed" && (!has_images || status.message.is_some()) {
-        return Verdict::Unknown(status.message.as_deref().unwrap_or("no reason given").to_owned());
+        return ProbeOutcome::Unknown(
+            status.message.as_deref().unwrap_or("no reason given").to_owned(),
+        );
     }
 
     let reason = match (&helper.state, &helper.last_exit) {
-        _ if !has_images => return Verdict::Pending,
+        _ if !has_images => return ProbeOutcome::Pending,
         (_, Some(exit)) => format!("its shell exited with code {}", exit.exit_code),
         (PodState::Unstartable(message), _) if !helper.has_started() => message.clone(),
-        _ => return Verdict::Pending,
+        _ => return ProbeOutcome::Pending,
     };
     let image = helper.image.as_deref().unwrap_or_default();
-    Verdict::Obstacle(format!("`{broker}` cannot run `{image}`: {reason}"))
+    ProbeOutcome::Obstacle(format!("`{broker}` cannot run `{image}`: {reason}"))
 }

@@ -25,7 +25,7 @@ fn helper() -> Value {
     Template::read(&set, "rabbitmq").unwrap().helper("reader-0", &target, Some("node-2"), None)
 }
 
-fn verdict(status: Value, must_start: bool) -> Verdict {
+fn verdict(status: Value, must_start: bool) -> ProbeOutcome {
     let mut pod = helper();
     pod["status"] = status;
     judge(&BrokerPod::read(&pod, helper_pod::CONTAINER).unwrap(), "q-0", must_start)
@@ -53,16 +53,16 @@ fn every_image_has_to_be_pulled_but_only_the_brokers_has_to_run() {
     let [pulling, gone] =
         ["ContainerCreating", "ErrImagePull"].map(|reason| json!({"waiting": {"reason": reason}}));
 
-    assert_eq!(verdict(states(&done, &pulling), true), Verdict::Pending);
-    assert_eq!(verdict(states(&done, &failed), true), Verdict::Passed);
-    assert_eq!(verdict(states(&failed, &done), false), Verdict::Passed);
+    assert_eq!(verdict(states(&done, &pulling), true), ProbeOutcome::Pending);
+    assert_eq!(verdict(states(&done, &failed), true), ProbeOutcome::Passed);
+    assert_eq!(verdict(states(&failed, &done), false), ProbeOutcome::Passed);
     assert_eq!(
         verdict(states(&failed, &done), true),
-        Verdict::Obstacle("`q-0` cannot run `mq:4`: its shell exited with code 128".into())
+        ProbeOutcome::Obstacle("`q-0` cannot run `mq:4`: its shell exited with code 128".into())
     );
     assert_eq!(
         verdict(states(&pulling, &gone), false),
-        Verdict::Obstacle("`q-0` cannot pull `exporter:1`: ErrImagePull".into())
+        ProbeOutcome::Obstacle("`q-0` cannot pull `exporter:1`: ErrImagePull".into())
     );
 }
 
@@ -73,7 +73,7 @@ fn a_pod_that_was_killed_proves_nothing() {
     status["phase"] = "Failed".into();
     status["message"] = "evicted".into();
 
-    assert_eq!(verdict(status, false), Verdict::Unknown("evicted".into()));
+    assert_eq!(verdict(status, false), ProbeOutcome::Unknown("evicted".into()));
 }
 
 #[test]

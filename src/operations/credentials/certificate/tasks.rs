@@ -16,6 +16,7 @@ use crate::engine::{Task, wait};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::{self, ChartSource};
+use crate::kube::objects::manifest::Manifest;
 use crate::kube::objects::{Kind, SecretObject};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -26,7 +27,7 @@ use crate::profile::Profile;
 use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::system::atomic_file::{self, Readers};
 use crate::system::process::StdinPart;
-use crate::system::{secrets_file, yaml};
+use crate::system::secrets_file;
 
 const CHART: [(&str, &str); 2] = [
     ("Chart.yaml", "apiVersion: v2\nname: certificate\nversion: 1.0.0\n"),
@@ -250,8 +251,8 @@ fn signing_values(authority: &Value, names: &[String]) -> Value {
 /// Returns the Secret data for a certificate from a new authority that nobody trusts.
 pub(crate) fn throwaway(run: &Execution<'_>, names: &[String]) -> Result<Value> {
     let render = |values| -> Result<Value> {
-        let manifest = render_secret(run, "throwaway", values)?;
-        Ok(yaml::parse_documents(&manifest).pop().unwrap_or_default()["data"].clone())
+        let manifest = Manifest::parse(&render_secret(run, "throwaway", values)?)?;
+        Ok(manifest.into_objects().pop().unwrap_or_default()["data"].take())
     };
     render(signing_values(&render(json!({}))?, names))
 }

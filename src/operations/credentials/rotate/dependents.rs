@@ -5,8 +5,8 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::dependent_steps::Dependents;
+use super::obstacle::Obstacle;
 use super::planner::RotationInput;
-use super::preconditions::Obstacle;
 use super::rotation::NewSecretSource;
 use crate::context::Context;
 use crate::engine::{Deploy, Plan};

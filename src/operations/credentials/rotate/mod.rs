@@ -19,6 +19,7 @@ use rotation::NewSecretSource;
 pub(crate) mod abandon;
 mod dependent_steps;
 pub(crate) mod dependents;
+mod obstacle;
 pub mod planner;
 mod preconditions;
 pub(super) mod probe_login;

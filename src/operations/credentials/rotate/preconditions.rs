@@ -2,6 +2,7 @@
 //! brokers don't have, and a probe that logs in fails as soon as its Secret changes. So a refusal
 //! lists all the steps, and changing the secret at its source comes last.
 
+use super::obstacle::{Obstacle, change_source, in_order, location};
 use super::planner::RotationInput;
 use super::rotation::NewSecretSource;
 use super::{dependents, probe_login};
@@ -9,35 +10,9 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::container::Probe;
 use crate::live::credentials::outdated::Outdated;
-use crate::live::credentials::source_of;
 use crate::live::refusals::{self, refusal};
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::text::{Command, Text, mqctl, text};
-
-/// A reason to refuse, and the step that removes it.
-pub(super) struct Obstacle {
-    /// Its own hint is only used if there are no other steps.
-    failure: Failure,
-    step: Text,
-    /// The step only works while the source has the brokers' current secret.
-    needs_old_secret: bool,
-}
-
-impl Obstacle {
-    /// One that an upgrade removes. `step` leads up to the command.
-    pub(super) fn until_upgrade(input: &RotationInput<'_>, message: &str, step: &str) -> Self {
-        Self {
-            failure: Failure::before_changes(ErrorKind::Mismatch, message),
-            step: text![format!("{step}: "), mqctl!["upgrade", input.release.profile.name]],
-            needs_old_secret: true,
-        }
-    }
-
-    pub(super) fn refusal(self, input: &RotationInput<'_>) -> Failure {
-        let steps = in_order(input, &[&self]);
-        self.failure.hint(steps)
-    }
-}
 
 /// Checks everything that's known without planning the rotation.
 pub(super) fn require_all(
@@ -102,26 +77,6 @@ pub(super) fn unchanged_source(input: &RotationInput<'_>) -> Failure {
         .hint("change it there, then run the same command again")
 }
 
-fn in_order(input: &RotationInput<'_>, obstacles: &[&Obstacle]) -> Text {
-    let RotationInput { release, kind, source, .. } = *input;
-    let is_too_early =
-        source == NewSecretSource::Profile && obstacles.iter().any(|it| it.needs_old_secret);
-
-    let mut steps = Vec::new();
-    if is_too_early {
-        steps.push(text![
-            format!("put the old {kind} back in {} for now; to see it: ", location(input)),
-            mqctl!["credentials", "show", release.profile.name, "--reveal"]
-        ]);
-    }
-    steps.extend(obstacles.iter().map(|it| it.step.clone()));
-    if is_too_early || source == NewSecretSource::Unchanged {
-        steps.push(change_source(input));
-    }
-    steps.push("run the same command again".into());
-    Text::steps(steps)
-}
-
 fn with_downtime(input: &RotationInput<'_>) -> Vec<Text> {
     let name = &input.release.profile.name;
     if input.source != NewSecretSource::Unchanged {
@@ -134,15 +89,6 @@ fn with_downtime(input: &RotationInput<'_>) -> Vec<Text> {
         change_source(input),
         text!["start them with it: ", rotate, " && ", install],
     ]
-}
-
-fn change_source(input: &RotationInput<'_>) -> Text {
-    format!("put the new {} in {}", input.kind, location(input)).into()
-}
-
-fn location(input: &RotationInput<'_>) -> String {
-    let source = source_of(&input.release.profile, input.kind);
-    source.map_or_else(|| "the secrets file".to_owned(), ToString::to_string)
 }
 
 /// The rotation could make that secret valid again.

@@ -14,7 +14,6 @@ use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::engine::{Action, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::live::logs::{BrokerLog, LogReader};
-use crate::operations::recovery::take_over::list;
 use crate::rabbitmq::log::stamp;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{self, Queue, QueueName, QueueOverview};
@@ -297,6 +296,10 @@ impl TaskOutput for CountCheck {
 
 fn quoted<'a>(queues: impl IntoIterator<Item = &'a String>) -> String {
     named(&queues.into_iter().map(|name| format!("`{name}`")).collect::<Vec<_>>())
+}
+
+pub(crate) fn list(queues: &[QueueName]) -> String {
+    named(&queues.iter().map(QueueName::to_string).collect::<Vec<_>>())
 }
 
 #[cfg(test)]

@@ -2,5 +2,6 @@
 
 mod brokers;
 pub(crate) mod check;
+pub(crate) mod members;
 pub mod planner;
-pub(crate) mod repair;
+mod repair;

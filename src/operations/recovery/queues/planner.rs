@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use super::brokers;
 use super::check::wait_for_queue_leaders;
-use super::repair::{RepairQueues, verify_repairs};
+use super::repair::{LIMIT, RepairQueues, unknown_state};
 use crate::diagnosis::health::fetch::HealthReport;
 use crate::diagnosis::health::queue_faults::{self, FaultCause, QueueFault};
 use crate::engine::health::VerifyHealth;
-use crate::engine::{Condition, Danger, ExpectedHealth, Loss, Plan, Step, Verb};
+use crate::engine::{Action, Condition, Danger, ExpectedHealth, Loss, Plan, Step, Verb, wait};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
@@ -18,7 +18,7 @@ use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queue_repair::{Repair, RepairSubject};
-use crate::rabbitmq::queues::{ClusterQueues, QueueName, QueueState, QueueType};
+use crate::rabbitmq::queues::{self, ClusterQueues, QueueName, QueueState, QueueType};
 use crate::text::plurals::named;
 use crate::text::{Text, mqctl, text};
 
@@ -135,6 +135,29 @@ pub(crate) fn repair_queues(
         next_steps: vec![format!("All queues on {name} are running.").into()],
         ..Plan::new("recover", release, state, steps)
     }))
+}
+
+/// Polls a broker until there's nothing left to repair. Fails if queues or members are still down,
+/// or if their state is unknown.
+fn verify_repairs(check: QueueCheck) -> Action {
+    Action::call(move |run| {
+        let pods = &run.plan.names.pods;
+        let list_queues = queues::list(&run.plan.target, &pods[0]);
+
+        let mut answer = Err(String::new());
+        wait::poll(run, run.plan.short_timeout(LIMIT), || {
+            let reply = run.run(&list_queues)?;
+            answer = queues::read(&reply).and_then(|cluster| cluster.require_responses_from(pods));
+            Ok(Some(answer.as_ref().is_ok_and(|cluster| !check.has_repairs(cluster))))
+        })?;
+        let cluster = answer.map_err(unknown_state)?;
+
+        let headline = "some problems remain after the repairs";
+        match check.failure(&cluster, ErrorKind::PartialFailure, headline) {
+            Some(failure) => Err(failure.into()),
+            None => Ok(()),
+        }
+    })
 }
 
 impl QueueCheck {
