@@ -3,13 +3,15 @@
 
 use anyhow::Result;
 
-use super::Plan;
+use super::{Plan, Step};
 use crate::chart::refusal::values_to_change;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
+use crate::kube::objects::Kind;
 use crate::kube::op::{Effect, Op};
+use crate::kube::target::Target;
 use crate::live::preview::admission::{self, Verdict};
 use crate::live::refusals::refusal;
 use crate::live::rendered::RenderedRelease;
@@ -30,21 +32,25 @@ pub(super) struct Replacement {
 }
 
 impl Replacement {
-    /// A rollback doesn't count, because it may be the only way out.
-    pub(super) fn find(context: &Context, plan: &Plan) -> Result<Option<Self>> {
-        let Plan { target, names, .. } = plan;
+    /// Whether the plan replaces a pod, whose broker may or may not work. A rollback doesn't count,
+    /// because it may be the only way out.
+    pub(super) fn is_possible(plan: &Plan) -> bool {
         let is_rollback = plan.lease.as_ref().is_some_and(|request| request.abandons);
-        let ops: Vec<Vec<Op>> = plan.steps.iter().map(|step| step.ops(target, names)).collect();
+        !is_rollback && !plan.starts_from_outage && !replaced_pods(plan).is_empty()
+    }
 
-        let step_for = |pod: &str| first_replacing(&ops, pod, &target.release);
-        let mut replaced = names.pods.iter().filter(|pod| step_for(pod).is_some()).peekable();
-        if is_rollback || plan.starts_from_outage || replaced.peek().is_none() {
+    pub(super) fn find(context: &Context, plan: &Plan) -> Result<Option<Self>> {
+        if !Self::is_possible(plan) {
             return Ok(None);
         }
+        let Plan { target, names, .. } = plan;
+        let replaced = replaced_pods(plan);
+        let step_for = |pod: &str| Some(replaced.iter().find(|(name, _)| *name == pod)?.1);
 
         // A reinstall is planned as if the release were already gone, so the plan can't tell.
-        let mut subjects: Vec<String> = replaced.map(|pod| format!("pod/{pod}")).collect();
-        subjects.push(format!("statefulset/{}", names.stateful_set));
+        let pods = replaced.iter().map(|(pod, _)| Kind::Pod.named(pod));
+        let set = Kind::StatefulSet.named(&names.stateful_set);
+        let subjects: Vec<String> = pods.chain([set]).map(|it| it.to_string()).collect();
         let found = context.tools.read(&kubectl::get(target, &subjects)).require()?;
         let state = ClusterState::from_objects(&found, names)?;
 
@@ -52,25 +58,9 @@ impl Replacement {
         Ok(state.ready().filter_map(step_for).min().map(|step| Self { step, may_be_repair }))
     }
 
-    /// `revisions` are what the plan deploys, or `None` for one that Helm couldn't render.
-    ///
     /// # Errors
     /// The new pods would be denied (exit code 78).
-    pub(super) fn check(
-        self,
-        context: &Context,
-        plan: &mut Plan,
-        revisions: &[Option<RenderedRelease>],
-    ) -> Result<()> {
-        let judge =
-            |next: Option<&[_]>| admission::of_replacement(&context.tools, &plan.target, next);
-        let verdicts = parallel::map(revisions, usize::MAX, |revision| match revision {
-            Some(next) => judge(Some(next.objects())),
-            None => Verdict::Unchecked("Helm couldn't render the chart".to_owned()),
-        });
-        let verdict = verdicts.into_iter().max().unwrap_or_else(|| judge(None));
-        context.stop_if_interrupted()?;
-
+    pub(super) fn declare(self, plan: &mut Plan, verdict: Verdict) -> Result<()> {
         let (warning, reason) = match verdict {
             Verdict::Admitted => return Ok(()),
             Verdict::Unchecked(reason) => {
@@ -81,7 +71,7 @@ impl Replacement {
                 (format!("there is no way back, because {NO_WAY_BACK}"), reason)
             }
             Verdict::Denied(reason) if !self.may_be_repair => {
-                return Err(denial(plan, &reason, !revisions.is_empty()).into());
+                return Err(denial(plan, &reason, plan.steps.iter().any(Step::deploys)).into());
             }
             Verdict::Denied(reason) | Verdict::Doubtful(reason) => {
                 plan.steps[self.step].needs_release_name = Some("the new pods may be denied");
@@ -106,6 +96,29 @@ impl Replacement {
             plan.steps[self.step].needs_release_name = Some("this change can't be rolled back");
         }
     }
+}
+
+/// `revisions` are what the plan deploys, or why mqctl doesn't know.
+pub(super) fn try_pods(
+    context: &Context,
+    target: &Target,
+    revisions: &[Result<RenderedRelease, String>],
+) -> Verdict {
+    let judge = |next: Option<&[_]>| admission::of_replacement(&context.tools, target, next);
+    let verdicts = parallel::map(revisions, usize::MAX, |revision| match revision {
+        Ok(next) => judge(Some(next.objects())),
+        Err(reason) => Verdict::Unchecked(reason.clone()),
+    });
+    verdicts.into_iter().max().unwrap_or_else(|| judge(None))
+}
+
+/// Each pod that the plan replaces, with the position of the step.
+fn replaced_pods(plan: &Plan) -> Vec<(&str, usize)> {
+    let Plan { target, names, .. } = plan;
+    let ops: Vec<Vec<Op>> = plan.steps.iter().map(|step| step.ops(target, names)).collect();
+
+    let pods = names.pods.iter().map(String::as_str);
+    pods.filter_map(|pod| Some((pod, first_replacing(&ops, pod, &target.release)?))).collect()
 }
 
 /// The position of the first step that removes the pod, unless the plan leaves its broker stopped.

@@ -6,12 +6,13 @@ use super::Plan;
 use super::journal::Journals;
 use super::lease::ReleaseLease;
 use super::report::ExecutionReport;
-use super::roll_call::RollCall;
+use super::roll_call::watch::RollCall;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::kube::kubectl;
 use crate::kube::read::{Objects, Query};
+use crate::live::journal::Journal;
 use crate::rabbitmq::BrokerStatus;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
@@ -36,6 +37,17 @@ pub(crate) struct Execution<'a> {
 }
 
 impl Execution<'_> {
+    /// The journal of the plan's own release, as this run last wrote it.
+    pub(crate) fn journal(&self) -> Journal {
+        self.journals.own()
+    }
+
+    /// Edits this release's journal.
+    pub(crate) fn record(&mut self, release: &str, edit: &dyn Fn(&mut Journal)) -> Result<()> {
+        let lock = self.lock;
+        self.journals.edit(release, edit, &|| lock.confirm())
+    }
+
     pub(crate) fn read(&self, query: &Query) -> Objects {
         self.context.tools.read(query)
     }

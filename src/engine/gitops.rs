@@ -7,6 +7,7 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::execution::Execution;
+use super::manual_pause::{TRY_AGAIN, changes_release, how_to_pause};
 use super::{Action, Condition, Plan, Step, Task, Verb, wait};
 use crate::chart::ResourceNames;
 use crate::context::Context;
@@ -65,13 +66,6 @@ pub(super) fn add_steps(plan: &mut Plan, syncs: Vec<GitSync>) {
             plan.unpaused.push(sync);
         }
     }
-}
-
-/// Whether the plan deploys something that isn't in Git, unlike a recovery that redeploys the same
-/// values.
-fn changes_release(plan: &Plan) -> bool {
-    let mut ops = plan.steps.iter().flat_map(|step| step.ops(&plan.target, &plan.names));
-    plan.deploy_options.is_some() && ops.any(|op| matches!(op.effect(), Effect::Deploys { .. }))
 }
 
 /// The next sync would revert the change, which may drop a member or downgrade RabbitMQ. Only the
@@ -205,34 +199,8 @@ pub(super) fn require_statement(context: &Context, plan: &Plan) -> Result<()> {
     Ok(())
 }
 
-/// Fails if the StatefulSet wants these stopping pods back, because then the user's statement was
-/// wrong.
-pub(super) fn require_scaled_down(run: &Execution<'_>, pods: &[String]) -> Result<()> {
-    let Plan { unpaused, names, .. } = run.plan;
-    let Some(GitSync { object, .. }) = unpaused.first() else { return Ok(()) };
-
-    let replicas = wait::observe(run, &[])?.0.map_or(0, |set| set.replicas as usize);
-    if !names.pods.iter().take(replicas).any(|pod| pods.contains(pod)) {
-        return Ok(());
-    }
-
-    let message =
-        format!("the StatefulSet was scaled up again, so {object} is probably not paused");
-    let failure = Failure::new(ErrorKind::Mismatch, message).code(ErrorCode::GitOps);
-    Err(failure.hint(how_to_pause(run.plan, object)).hint(TRY_AGAIN).into())
-}
-
-const TRY_AGAIN: &str = "then run the same command again";
-
 fn refusal(message: String) -> Failure {
     Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::GitOps)
-}
-
-fn how_to_pause(plan: &Plan, object: &SyncObject) -> Text {
-    let until_started = Some(&plan.target).filter(|_| !changes_release(plan));
-    object
-        .command(true, until_started)
-        .comment("ask someone with access to run this; the namespace may differ")
 }
 
 #[derive(Debug)]
@@ -304,8 +272,7 @@ impl Task for ForbidPruning {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Plan { target, names, .. } = run.plan;
-        let all: Vec<VolumeClaim> =
-            run.read(&kubectl::list_all(target, "persistentvolumeclaims")).parse()?;
+        let all: Vec<VolumeClaim> = run.context.tools.api(target).list().require()?;
 
         let claims = all.iter().map(|claim| claim.metadata.name.as_str());
         let own: Vec<&str> = claims.filter(|claim| names.is_any_broker_volume(claim)).collect();

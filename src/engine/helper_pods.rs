@@ -84,7 +84,8 @@ fn adapt_with(tools: &Tools, plan: &Plan, set: &Value, mut pod: Value) -> Value 
 fn owners(tools: &Tools, plan: &Plan, pod: &Value) -> Vec<Value> {
     let mounted = pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"].as_str();
     let claim = mounted.or(plan.names.claims.first().map(String::as_str));
-    let subjects = Vec::from_iter(claim.map(|name| format!("persistentvolumeclaim/{name}")));
+    let subjects =
+        Vec::from_iter(claim.map(|name| Kind::PersistentVolumeClaim.named(name).to_string()));
 
     let claims = tools.read(&kubectl::get(&plan.target, &subjects)).visible();
     claims.iter().map(|claim| objects::reference_to("v1", "PersistentVolumeClaim", claim)).collect()

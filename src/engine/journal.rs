@@ -5,14 +5,14 @@
 use anyhow::{Result, bail};
 
 use super::baselines::Baselines;
-use super::comparison::Comparison;
-use super::execution::Execution;
+use super::comparison::outcome::Comparison;
 use super::report::ExecutionReport;
 use super::{Action, LeaseRequest, Loss, Plan};
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::kube::kubectl;
+use crate::kube::objects::Kind;
 use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::{DeployOptions, Entry, Journal, Operation, Outcome, StoredJournal};
@@ -28,24 +28,6 @@ pub(crate) fn record(
     // Like the Lease, the journal is written by every plan, so no step lists those calls.
     let release = target.release.clone();
     Action::call(move |run| run.record(&release, &edit))
-}
-
-impl Execution<'_> {
-    /// The journal of the plan's own release, as this run last wrote it.
-    pub(crate) fn journal(&self) -> Journal {
-        let own = self.journals.writers.first();
-        own.and_then(|writer| writer.stored.content()).cloned().unwrap_or_default()
-    }
-
-    /// Edits this release's journal.
-    pub(crate) fn record(&mut self, release: &str, edit: &dyn Fn(&mut Journal)) -> Result<()> {
-        let lock = self.lock;
-        let mut writers = self.journals.writers.iter_mut();
-        let Some(writer) = writers.find(|writer| writer.target.release == release) else {
-            return Ok(());
-        };
-        writer.write(edit, &|| lock.confirm())
-    }
 }
 
 /// Edits the journal outside of a plan, without holding the Lease.
@@ -71,6 +53,22 @@ pub(crate) struct Journals<'a> {
 }
 
 impl<'a> Journals<'a> {
+    /// The journal of the plan's own release, as this run last wrote it.
+    pub(super) fn own(&self) -> Journal {
+        self.writers.first().and_then(|writer| writer.stored.content()).cloned().unwrap_or_default()
+    }
+
+    /// Does nothing unless the plan locks the release.
+    pub(super) fn edit(
+        &mut self,
+        release: &str,
+        edit: &dyn Fn(&mut Journal),
+        confirm_lock: &dyn Fn() -> Result<()>,
+    ) -> Result<()> {
+        let writer = self.writers.iter_mut().find(|writer| writer.target.release == release);
+        writer.map_or(Ok(()), |writer| writer.write(edit, confirm_lock))
+    }
+
     /// `operation` is `None` for a plan that only prepares for the command's main operation.
     pub(super) fn new(
         context: &'a Context,
@@ -354,7 +352,10 @@ impl<'a> Writer<'a> {
     }
 
     fn fetch(&mut self) -> Result<()> {
-        let get = kubectl::get(self.target, &[format!("configmap/{}", self.request.journal_name)]);
+        let get = kubectl::get(
+            self.target,
+            &[Kind::ConfigMap.named(&self.request.journal_name).to_string()],
+        );
         let found = self.context.tools.read(&get).require()?.pop();
         self.stored = found.as_ref().map_or(StoredJournal::Missing, StoredJournal::read);
         Ok(())

@@ -216,8 +216,11 @@ pub(crate) fn until_reconciled(run: &Execution<'_>) -> Result<()> {
     let Plan { target, names, .. } = run.plan;
     let limit = run.plan.short_timeout(RECONCILE_LIMIT);
 
-    let mut wanted = vec![operator::object(target), format!("statefulset/{}", names.stateful_set)];
-    wanted.extend(names.claims.iter().map(|claim| format!("persistentvolumeclaim/{claim}")));
+    let mut wanted =
+        vec![operator::object(target), Kind::StatefulSet.named(&names.stateful_set).to_string()];
+    wanted.extend(
+        names.claims.iter().map(|claim| Kind::PersistentVolumeClaim.named(claim).to_string()),
+    );
     let get = kubectl::get(target, &wanted);
 
     let mut state = ClusterState::default();

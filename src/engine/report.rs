@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::absent::AbsentBrokers;
 use super::backlog::PlannedLosses;
-use super::comparison::{Comparison, DataCheck};
-use super::roll_call::Reconnections;
+use super::comparison::outcome::{Comparison, DataCheck};
+use super::roll_call::outcome::Reconnections;
 use super::{Plan, StepId};
 use crate::error;
 use crate::error::code::ErrorCode;

@@ -1,17 +1,14 @@
-//! Executes a plan's steps in order and records each result. Stops on the first failure or on
-//! Ctrl-C.
+//! Runs one step, and records its result.
 
 use std::path::Path;
 use std::time::Instant;
 
 use anyhow::Result;
 
-use super::absent::AbsentBrokers;
 use super::execution::Execution;
-use super::report::{CompletedStep, ExecutionReport};
+use super::report::CompletedStep;
 use super::{
-    Action, Condition, Impact, Plan, Step, StepId, backlog, deploy, fallback, helm_change, hooks,
-    wait,
+    Action, Condition, Impact, Plan, Step, StepId, backlog, deploy, helm_change, hooks, wait,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -50,47 +47,6 @@ fn file_to_write(action: &Action) -> Option<(&Path, &'static str)> {
         | Action::RepeatWhileBooting(_)
         | Action::Wait(_) => None,
     }
-}
-
-/// Runs the plan's trial, if it has one.
-pub(super) fn try_out(run: &mut Execution<'_>) -> ExecutionReport {
-    execute_where(run, |step| step.is(StepId::TRIAL))
-}
-
-/// Runs the steps between the trial and the data check.
-pub(crate) fn execute(run: &mut Execution<'_>) -> ExecutionReport {
-    run.report.absent = AbsentBrokers::known_to(run.plan);
-    execute_where(run, |step| !step.is(StepId::TRIAL) && !step.is(StepId::COMMIT))
-}
-
-/// Runs the steps that wait for the data check.
-pub(super) fn commit(run: &mut Execution<'_>) -> ExecutionReport {
-    for step in run.plan.steps.iter().filter(|step| step.is(StepId::COMMIT)) {
-        if run.report.failed.is_none()
-            && let Err(error) = complete_step(run, step)
-        {
-            run.report.failed = Some((step.title(), error));
-        }
-    }
-    std::mem::take(&mut run.report)
-}
-
-/// Runs the steps in order until one fails. The steps after it are reported as not reached.
-fn execute_where(run: &mut Execution<'_>, is_due: fn(&Step) -> bool) -> ExecutionReport {
-    for step in &run.plan.steps {
-        if run.report.skipped.iter().any(|id| step.is(*id)) {
-            continue;
-        }
-
-        if run.report.failed.is_some() {
-            run.report.not_reached.push(step.title());
-        } else if is_due(step)
-            && let Err(error) = complete_step(run, step)
-        {
-            run.report.failed = Some((step.title(), fallback::run(run, error)));
-        }
-    }
-    std::mem::take(&mut run.report)
 }
 
 /// Runs a step, and reports it if it succeeds.

@@ -15,10 +15,10 @@ use super::execution::Execution;
 use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, TaskOutput};
-use super::roll_call::RollCall;
+use super::roll_call::watch::RollCall;
 use super::{
-    Impact, Plan, PlanRun, StepId, backlog, backup_job, chart_review, fallback, gitops, guard,
-    health, kept_secrets, old_passwords, outdated, ownership, run,
+    Impact, Plan, PlanRun, StepId, backlog, backup_job, chart_review, deferred, fallback, gitops,
+    guard, health, kept_secrets, old_passwords, outdated, ownership, run, sequence,
 };
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -181,12 +181,14 @@ impl Context {
     /// # Errors
     /// The user lacks a permission, or a guard refuses the plan.
     pub(crate) fn check_plan(&self, plan: &Plan, secrets: &SecretStore) -> Result<Plan> {
+        let mut plan = plan.clone();
+        deferred::resolve_all(self, &mut plan)?;
+
         plan.require_permissions()?;
         if plan.ops().any(|op| matches!(op.effect(), Effect::Deploys { .. })) {
             install_options::require_supported_helm(&self.tools)?;
         }
 
-        let mut plan = plan.clone();
         kept_secrets::protect_from_uninstall(self, &mut plan)?;
 
         let mut plan = ownership::protect_others(self, &plan)?;
@@ -349,7 +351,7 @@ impl Context {
             done_message: None,
             statuses: None,
         };
-        lock.with_renewal(|| run::try_out(&mut run))
+        lock.with_renewal(|| sequence::try_out(&mut run))
     }
 
     /// Prints a plan that isn't going to run. In that case, the plan is the command's result.
@@ -449,13 +451,13 @@ fn execute_and_compare(
 ) -> ExecutionReport {
     let progress = run.progress;
     if let Some(mut baseline) = baseline {
-        run.report = baseline.compare_after(progress, || run::execute(run));
+        run.report = baseline.compare_after(progress, || sequence::execute(run));
 
         if let Some(loss) = fallback::reversible_loss(run) {
             run.report = baseline.compare_after(progress, || fallback::after_loss(run, loss));
         }
     } else {
-        run.report = run::execute(run);
+        run.report = sequence::execute(run);
     }
-    run::commit(run)
+    sequence::commit(run)
 }

@@ -10,6 +10,7 @@ use anyhow::Result;
 use strum::IntoStaticStr;
 
 use super::comparison::Loss;
+use super::deferred::DeferredStep;
 use super::execution::Execution;
 use super::guard::Guard;
 use super::local::LocalChange;
@@ -61,6 +62,8 @@ pub struct Step {
     pub(crate) is_paced: bool,
     /// The rest of the step is skipped once the run has stopped waiting for one of these pods.
     pub(crate) needed_pods: Vec<String>,
+    /// If set, this is only a placeholder.
+    pub(crate) deferred: Option<Arc<dyn DeferredStep>>,
 }
 
 impl Step {
@@ -91,6 +94,7 @@ impl Step {
             needs_release_name: None,
             is_paced: false,
             needed_pods: Vec::new(),
+            deferred: None,
         }
     }
 
@@ -116,6 +120,11 @@ impl Step {
     /// A step that only reads, or waits.
     pub(crate) fn reads(verb: Verb, object: impl Into<String>, detail: impl Into<String>) -> Self {
         Self::new(Impact::ReadOnly, verb, object, detail)
+    }
+
+    /// Holds the place of a step until the engine has worked it out.
+    pub(crate) fn deferred(verb: Verb, object: &str, step: impl DeferredStep + 'static) -> Self {
+        Self { deferred: Some(Arc::new(step)), ..Self::reads(verb, object, "") }
     }
 
     /// What will happen: "Restart mq-0".
@@ -260,6 +269,7 @@ impl Step {
 }
 
 /// Something that `--yes` doesn't cover, although the step destroys nothing.
+#[derive(Clone)]
 pub(crate) struct Caveat {
     /// Such as "this may leave data behind".
     pub(crate) reason: &'static str,

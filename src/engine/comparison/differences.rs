@@ -8,7 +8,7 @@ use super::activity::ClientActivity;
 use super::delays::{Arrival, Delays};
 use super::loss::{Announced, Loss};
 use super::outcome::{Comparison, InconclusiveReason, Missing, VolumeStatus};
-use super::reading::{Coverage, Reading};
+use super::reading::{Coverage, Reading, holds_data};
 use super::snapshot::{Brokers, DataSnapshot};
 use crate::live::state::VolumeClaim;
 use crate::rabbitmq::contents::{Contents, DurableQueue};
@@ -361,11 +361,6 @@ fn may_be_for_one_job(queue: &QueueName, before: &Contents, after: &Contents) ->
     let mut new_queues = after.queues.keys().filter(|name| !before.queues.contains_key(name));
     queue.name.contains(|it: char| it.is_ascii_digit())
         || new_queues.any(|new| new.name.starts_with(&prefix))
-}
-
-/// A claim that was never bound has no data, and one that is being deleted is already lost.
-pub(super) fn holds_data(claim: &VolumeClaim) -> bool {
-    claim.status.phase == "Bound" && claim.metadata.deletion_timestamp.is_none()
 }
 
 /// Returns `None` if the claim still has its data.

@@ -24,13 +24,13 @@ use reading::{Coverage, Reading};
 use snapshot::{Brokers, DataSnapshot};
 
 pub(crate) use loss::Loss;
-pub(super) use outcome::{Comparison, DataCheck};
+use outcome::Comparison;
 
 mod activity;
 mod delays;
 mod differences;
 mod loss;
-mod outcome;
+pub(super) mod outcome;
 mod reading;
 mod snapshot;
 

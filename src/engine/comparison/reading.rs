@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 
 use super::activity::ClientActivity;
-use super::differences::holds_data;
 use super::loss::{Announced, Loss};
 use super::snapshot::{Brokers, DataSnapshot};
 use crate::engine::baselines::is_outdated;
@@ -36,6 +35,11 @@ pub(super) struct Reading {
     pub(super) coverage: Coverage,
     /// Whether `stop` or `delete` took the snapshot.
     pub(super) is_from_shutdown: bool,
+}
+
+/// A claim that was never bound has no data, and one that is being deleted is already lost.
+pub(super) fn holds_data(claim: &VolumeClaim) -> bool {
+    claim.status.phase == "Bound" && claim.metadata.deletion_timestamp.is_none()
 }
 
 impl Reading {

@@ -4,15 +4,17 @@
 
 use std::collections::BTreeSet;
 use std::mem::take;
+use std::sync::OnceLock;
 
 use anyhow::Result;
 
 use super::references::{self, PlanEffects};
-use super::{Deploy, ValuesSource, history, rendering};
+use super::rendering::{self, Rendering};
+use super::{Deploy, ValuesSource, history};
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::lint;
-use crate::engine::admission::Replacement;
+use crate::engine::admission::{self, Replacement};
 use crate::engine::{Action, Danger, Loss, Plan, Step, chart_review};
 use crate::error::code::ErrorCode;
 use crate::helm::hooks::Operation;
@@ -20,6 +22,7 @@ use crate::helm::manifest_diff::{RESOURCE_POLICY, object_name};
 use crate::helm::privileges::Privilege;
 use crate::helm::record_size;
 use crate::helm::review::Review;
+use crate::kube::objects::manifest::Unreadable;
 use crate::kube::op::Effect;
 use crate::kube::{objects, permissions};
 use crate::live::data_location::Separation;
@@ -28,26 +31,47 @@ use crate::live::observe::permissions::{install_permissions, to_create};
 use crate::live::observe::require_helm_permissions;
 use crate::live::rendered::RenderedRelease;
 use crate::live::stored_revision::Approval;
+use crate::system::parallel;
 use crate::system::secret::SecretStore;
 use crate::text::printable::one_line;
+
+/// Why a step needs the release name if a guard couldn't run.
+pub(crate) const UNCHECKED: &str = "mqctl couldn't check this change";
+
+const UNRENDERED: &str = "Helm couldn't render the chart";
 
 /// Adds what the user has to know to each step that deploys or replaces a broker's pod.
 ///
 /// # Errors
 /// One of those steps must not run.
 pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStore) -> Result<()> {
-    let replacement = Replacement::find(context, plan)?;
-    let revisions = check_deploys(context, plan, secrets, replacement.is_some())?;
-    replacement.map_or(Ok(()), |replacement| replacement.check(context, plan, &revisions))
+    // Which brokers work is read while the new pods are tried, because that saves a round trip.
+    let unchecked = plan.clone();
+    let found = OnceLock::new();
+    let find = || found.get_or_init(|| Replacement::find(context, &unchecked));
+    let check = || {
+        let replaces_brokers = || matches!(find(), Ok(Some(_)));
+        let revisions = check_deploys(context, plan, secrets, &replaces_brokers)?;
+        let is_likely = !revisions.is_empty() && Replacement::is_possible(&unchecked);
+        let verdict = (is_likely || replaces_brokers())
+            .then(|| admission::try_pods(context, &unchecked.target, &revisions));
+        anyhow::Ok(verdict)
+    };
+    let (_, verdict) = parallel::both(find, check);
+
+    let replacement = found.into_inner().transpose()?.flatten();
+    let Some((replacement, verdict)) = replacement.zip(verdict?) else { return Ok(()) };
+    context.stop_if_interrupted()?;
+    replacement.declare(plan, verdict)
 }
 
-/// Returns the revision that each deploy creates, if it was rendered.
+/// Returns the revision that each deploy creates, or why it's unknown.
 fn check_deploys(
     context: &Context,
     plan: &mut Plan,
     secrets: &SecretStore,
-    replaces_brokers: bool,
-) -> Result<Vec<Option<RenderedRelease>>> {
+    replaces_brokers: &dyn Fn() -> bool,
+) -> Result<Vec<Result<RenderedRelease, String>>> {
     let mut revisions = Vec::new();
     if !plan.steps.iter().any(Step::deploys) {
         return Ok(revisions);
@@ -112,7 +136,7 @@ struct Gate<'a> {
     context: &'a Context,
     secrets: &'a SecretStore,
     effects: PlanEffects,
-    replaces_brokers: bool,
+    replaces_brokers: &'a dyn Fn() -> bool,
     /// The releases that the steps so far remove.
     uninstalled: Vec<String>,
     is_first_deploy: bool,
@@ -120,26 +144,30 @@ struct Gate<'a> {
 }
 
 impl Gate<'_> {
-    /// Returns the chart's hooks and privileges, and its objects. Both are `None` if Helm can't render
-    /// it.
+    /// Returns the chart's hooks and privileges, unless Helm can't render it. Also returns its
+    /// objects, or why they're unknown.
     fn check(
         &mut self,
         deploy: &Deploy,
         step: &mut Step,
         forecast: &mut Vec<Finding>,
-    ) -> Result<(Option<Review>, Option<RenderedRelease>)> {
+    ) -> Result<(Option<Review>, Result<RenderedRelease, String>)> {
         let context = self.context;
         let Deploy { release, data, .. } = deploy;
         require_helm_permissions(&deploy.denied, &[], &release.target)?;
 
         let is_uninstalled = self.uninstalled.contains(&release.target.release);
         let starts_fresh = is_uninstalled || data.is_empty();
-        let (current, deletable) = if is_uninstalled {
-            Default::default()
+        let current = if is_uninstalled {
+            Deployed::default()
         } else {
-            let current =
-                Deployed::recall(&context.tools, &release.target, deploy.latest.as_ref())?;
-            (current, history::deletable(&context.tools, deploy)?)
+            Deployed::recall(&context.tools, &release.target, deploy.latest.as_ref())?
+        };
+        let deletable = || {
+            if is_uninstalled {
+                return Ok(BTreeSet::new());
+            }
+            history::deletable(&context.tools, deploy)
         };
         context.stop_if_interrupted()?;
 
@@ -152,45 +180,59 @@ impl Gate<'_> {
             )?);
         }
 
-        if starts_fresh && deploy.has_default_chart() && !self.replaces_brokers {
+        if starts_fresh && deploy.has_default_chart() && !(self.replaces_brokers)() {
             // Rendering would find nothing, but Helm still acts on any record that it has.
             let mut review = Review::new(Operation::Install, &[], "", &release.target);
-            review.add_deletions(&deletable);
-            return Ok((Some(review), None));
+            review.add_deletions(&deletable()?);
+            return Ok((Some(review), Err(UNRENDERED.to_owned())));
         }
 
-        let Some(next) =
-            rendering::fetch(context, deploy, is_uninstalled, manifest, &deletable, self.secrets)?
+        let Some(Rendering { release: next, hooks, review }) =
+            rendering::fetch(context, deploy, is_uninstalled, manifest, deletable, self.secrets)?
         else {
             if !starts_fresh {
-                declare_unchecked(step);
+                declare_unrendered(step);
             }
-            return Ok((None, None));
+            return Ok((None, Err(UNRENDERED.to_owned())));
         };
-        record_size::require_storable(&deploy.values, next.release.objects())?;
-
-        let deployed = RenderedRelease::parse(manifest);
-        declare_deleted_claims(step, deploy, &deployed, &next.release);
-
-        if deploy.source == ValuesSource::Profile && !self.has_found_hotfix {
-            let objects = next.release.objects();
-            self.has_found_hotfix =
-                history::declare_hotfix(&context.tools, deploy, &current, objects, step)?;
-        }
+        let next = match next {
+            Ok(next) => next,
+            Err(reason) => {
+                declare_unreadable(step, &reason, starts_fresh);
+                return Ok((Some(review), Err(reason.to_string())));
+            }
+        };
+        record_size::require_storable(&deploy.values, next.objects())?;
 
         // A restore or a recovery has no forecast of its own, but its pods need their images too.
         let is_about_image = |risk: &Finding| risk.code == ErrorCode::Img;
         if !forecast.iter().any(is_about_image) {
-            let risks = lint::of_profile(release, next.release.objects());
+            let risks = lint::of_profile(release, next.objects());
             forecast.extend(risks.into_iter().find(is_about_image));
         }
 
-        if !starts_fresh && let Some(separation) = data.check(release, &deployed, &next.release)? {
+        let deployed = match RenderedRelease::parse(manifest) {
+            Ok(deployed) => deployed,
+            Err(reason) => {
+                declare_unreadable(step, &reason, starts_fresh);
+                return Ok((Some(review), Ok(next)));
+            }
+        };
+        declare_deleted_claims(step, deploy, &deployed, &next);
+
+        if deploy.source == ValuesSource::Profile && !self.has_found_hotfix {
+            let objects = [deployed.objects(), next.objects()];
+            self.has_found_hotfix =
+                history::declare_hotfix(&context.tools, deploy, &current, objects, step)?;
+        }
+
+        if !starts_fresh && let Some(separation) = data.check(release, &deployed, &next)? {
             declare_separation(step, &separation);
         }
-        step.warnings.extend(references::check(context, deploy, &self.effects, &deployed, &next)?);
-        self.require_permission_to_create(deploy, &deployed, &next.release)?;
-        Ok((Some(next.review), Some(next.release)))
+        let warnings = references::check(context, deploy, &self.effects, &deployed, &next, &hooks)?;
+        step.warnings.extend(warnings);
+        self.require_permission_to_create(deploy, &deployed, &next)?;
+        Ok((Some(review), Ok(next)))
     }
 
     /// Helm would otherwise stop halfway. The observation has only covered the kinds that mqctl
@@ -221,11 +263,22 @@ impl Gate<'_> {
 }
 
 /// Some charts only render with the real secrets, so a refusal would leave no way forward.
-fn declare_unchecked(step: &mut Step) {
+fn declare_unrendered(step: &mut Step) {
     let warning = "Helm couldn't render the chart in advance, so mqctl didn't check that the brokers \
          will find their data";
     step.warnings.push(warning.into());
-    step.needs_release_name = Some("mqctl couldn't check this change");
+    step.needs_release_name = Some(UNCHECKED);
+}
+
+/// Helm may well be able to read it, and this deploy may be what replaces it.
+fn declare_unreadable(step: &mut Step, reason: &Unreadable, starts_fresh: bool) {
+    let check = if starts_fresh {
+        "that the pods will be able to start"
+    } else {
+        step.needs_release_name = Some(UNCHECKED);
+        "that the brokers will find their data"
+    };
+    step.warnings.push(format!("mqctl didn't check {check}: {reason}").into());
 }
 
 /// The brokers' own claims come from the StatefulSet, so Helm never deletes those.

@@ -13,6 +13,7 @@ use crate::helm::privileges::{self, Privilege};
 use crate::helm::record::ReleaseRecord;
 use crate::helm::{self, record_secrets};
 use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::objects::{Manifest, SecretObject};
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
@@ -26,12 +27,13 @@ use crate::text::text;
 type Settings = BTreeMap<String, Value>;
 
 /// Asks for the release name if the deploy would undo a revision that somebody else has made since
-/// mqctl's last one. `next` is what the deploy renders. Returns whether it would.
+/// mqctl's last one. It takes the objects of the deployed revision and of the next one, and returns
+/// whether it would.
 pub(super) fn declare_hotfix(
     tools: &Tools,
     deploy: &Deploy,
     deployed: &Deployed,
-    next: &[Value],
+    [objects, next]: [&[Value]; 2],
     step: &mut Step,
 ) -> Result<bool> {
     let target = &deploy.release.target;
@@ -43,15 +45,14 @@ pub(super) fn declare_hotfix(
     let values_of =
         |revision| helm::read_values(&tools.run(&helm::values(target, revision, false))?);
     let desired = settings(&deploy.values, next, target);
-    let current =
-        settings(&values_of(hotfix)?.into(), &yaml::parse_documents(&deployed.manifest), target);
+    let current = settings(&values_of(hotfix)?.into(), objects, target);
 
-    // Once Helm has pruned mqctl's revision, any difference from the profile may be the hotfix.
-    let own_manifest = helm::read_optional_manifest(&tools.run(&helm::manifest_of(target, own))?)?;
-    let before = if own_manifest.is_empty() {
-        desired.clone()
-    } else {
-        settings(&values_of(own)?.into(), &yaml::parse_documents(&own_manifest), target)
+    // If mqctl's revision is pruned or unreadable, any difference from the profile may be the hotfix.
+    let text = helm::read_optional_manifest(&tools.run(&helm::manifest_of(target, own))?)?;
+    let own_manifest = Manifest::parse(&text).ok().filter(|_| !text.is_empty());
+    let before = match &own_manifest {
+        Some(manifest) => settings(&values_of(own)?.into(), manifest.objects(), target),
+        None => desired.clone(),
     };
 
     let paths: BTreeSet<String> = before.keys().chain(current.keys()).cloned().collect();
@@ -63,8 +64,10 @@ pub(super) fn declare_hotfix(
     let what = if !undone.is_empty() {
         named(&undone)
     } else if kept.is_empty()
-        && !own_manifest.is_empty()
-        && !ManifestDiff::between(&own_manifest, &deployed.manifest).objects.is_empty()
+        && let Some(manifest) = own_manifest
+        && !ManifestDiff::between_objects(manifest.into_objects(), objects.to_vec())
+            .objects
+            .is_empty()
     {
         "the chart's templates".to_owned()
     } else {
@@ -116,11 +119,13 @@ pub(super) fn deletable(tools: &Tools, deploy: &Deploy) -> Result<BTreeSet<Privi
     for secret in tools.read(&record_secrets::current(target)).permitted()? {
         let is_latest =
             ReleaseRecord::read(&secret).is_some_and(|it| it.manifest().trim() == latest.trim());
-        if is_latest || secret["metadata"]["labels"]["status"] != "deployed" {
+        let metadata = objects::read::<SecretObject>(&secret)?.metadata;
+        let status = metadata.label("status");
+        if is_latest || status != Some("deployed") {
             continue;
         }
 
-        let revision = objects::name(&secret).strip_prefix(&prefix).and_then(|it| it.parse().ok());
+        let revision = metadata.name.strip_prefix(&prefix).and_then(|it| it.parse().ok());
         let Some(revision) = revision else {
             found.insert(Privilege::unknown("one of Helm's records has an unusual name"));
             continue;

@@ -1,8 +1,8 @@
 //! Refuses a deploy whose new pods would refer to objects that don't exist.
 
 use anyhow::Result;
+use serde_json::Value;
 
-use super::rendering::Rendering;
 use super::{Deploy, ValuesSource};
 use crate::context::Context;
 use crate::engine::Plan;
@@ -64,10 +64,11 @@ pub(super) fn check(
     deploy: &Deploy,
     effects: &PlanEffects,
     deployed: &RenderedRelease,
-    next: &Rendering,
+    next: &RenderedRelease,
+    hooks: &[Value],
 ) -> Result<Vec<Text>> {
     let Deploy { release, pods, .. } = deploy;
-    let Some(set) = next.release.stateful_set(release) else { return Ok(Vec::new()) };
+    let Some(set) = next.stateful_set(release) else { return Ok(Vec::new()) };
     let earlier = deployed.stateful_set(release).map_or_else(Vec::new, |set| set.spec.references());
 
     // A missing object only matters when a pod starts, so other changes can go ahead.
@@ -78,7 +79,7 @@ pub(super) fn check(
         return Ok(Vec::new());
     }
 
-    let objects = next.release.objects();
+    let objects = next.objects();
     let mut changes =
         ManifestDiff::between_objects(deployed.objects().to_vec(), objects.to_vec()).objects;
     changes.retain(|it| {
@@ -88,7 +89,7 @@ pub(super) fn check(
     changes.retain(|it| !deploy.kept.contains(&format!("{}/{}", it.kind, it.name)));
 
     // A hook may create what seems to be missing.
-    let planned = Planned::by_deploy(release, &[objects, &next.hooks].concat(), &changes);
+    let planned = Planned::by_deploy(release, &[objects, hooks].concat(), &changes);
     let mut report = references::check(&context.tools, &release.target, &set.spec, &planned)?;
     let mut warnings = Vec::from_iter(report.warning().map(Text::from));
 

@@ -18,16 +18,17 @@ use crate::helm::privileges::{self, Privilege};
 use crate::helm::review::Review;
 use crate::helm::{self, ChartSource};
 use crate::kube::objects;
+use crate::kube::objects::manifest::{Manifest, Unreadable};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::rendered::RenderedRelease;
 use crate::profile::Release;
+use crate::system::parallel;
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
-use crate::system::yaml;
 
 pub(super) struct Rendering {
-    pub(super) release: RenderedRelease,
+    pub(super) release: Result<RenderedRelease, Unreadable>,
     pub(super) hooks: Vec<Value>,
     pub(super) review: Review,
 }
@@ -39,7 +40,7 @@ pub(super) fn fetch(
     deploy: &Deploy,
     is_uninstalled: bool,
     deployed: &str,
-    deletable: &BTreeSet<Privilege>,
+    read_deletable: impl FnOnce() -> Result<BTreeSet<Privilege>> + Send,
     secrets: &SecretStore,
 ) -> Result<Option<Rendering>> {
     let Release { profile, target, .. } = &deploy.release;
@@ -49,7 +50,9 @@ pub(super) fn fetch(
 
     let public =
         Renderer { context, target, chart: &deploy.chart, values: deploy.public_values.clone() };
-    let Some(mut rendering) = public.render(is_uninstalled)? else { return Ok(None) };
+    let (deletable, rendering) = parallel::both(read_deletable, || public.render(is_uninstalled));
+    let deletable = deletable?;
+    let Some(mut rendering) = rendering? else { return Ok(None) };
     let review = &mut rendering.review;
 
     if let Some(values) = with_secret_values(&deploy.op, secrets) {
@@ -59,7 +62,7 @@ pub(super) fn fetch(
 
     if review.operation == Operation::Upgrade {
         let deployed = privileges::in_manifest(deployed, &target.namespace);
-        review.add_deletions(&(&deployed | deletable));
+        review.add_deletions(&(&deployed | &deletable));
         review.deletions.retain(|privilege| !deploy.kept.contains(&privilege.object));
 
         // A record can't vouch for itself.
@@ -131,8 +134,16 @@ impl Renderer<'_> {
     fn render_offline(&self, operation: Operation, flags: &[&str]) -> Result<Option<Rendering>> {
         let Some(manifest) = self.template(flags)? else { return Ok(None) };
 
+        let objects = match Manifest::parse(&manifest) {
+            Ok(parsed) => parsed.into_objects(),
+            Err(reason) => {
+                let review = Review::new(operation, &[], &manifest, self.target);
+                return Ok(Some(Rendering { release: Err(reason), hooks: Vec::new(), review }));
+            }
+        };
+
         // `helm template` prints the hooks among the other objects.
-        let (hooks, others): (Vec<Value>, Vec<Value>) = yaml::parse_documents(&manifest)
+        let (hooks, others): (Vec<Value>, Vec<Value>) = objects
             .into_iter()
             .partition(|object| objects::annotation(object, hooks::ANNOTATION).is_some());
 

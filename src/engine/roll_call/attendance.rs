@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::roster::SETTLED_AFTER;
 use crate::live::applications::{Applications, Source};
 use crate::live::journal::baselines::{SavedClient, SavedClients, fitting};
 use crate::rabbitmq::traffic::{Client, ClientId, Traffic};
@@ -11,6 +10,8 @@ use crate::system::timestamp::Timestamp;
 const MAX_SAVED_BYTES: usize = 64 << 10;
 /// In seconds. A consumer that has held a message this long isn't just passing it through.
 const LONG_JOB: u64 = 5;
+/// In seconds. A newer connection may have been opened for a single request.
+pub(super) const SETTLED_AFTER: u64 = 3;
 
 #[derive(Default)]
 pub(super) struct Attendance {

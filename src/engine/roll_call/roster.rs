@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::attendance::Attendance;
+use super::attendance::{Attendance, SETTLED_AFTER};
 use super::outcome::{Delay, MissingApplication, QueueWithoutConsumers, Reconnections};
 use crate::kube::target::Target;
 use crate::live::applications::{Applications, Source, Startup, Workload};
@@ -15,8 +15,6 @@ use crate::rabbitmq::traffic::{ClientId, QueueTraffic};
 use crate::system::timestamp::Timestamp;
 use crate::text::printable::one_line;
 
-/// In seconds. A newer connection may have been opened for a single request.
-pub(super) const SETTLED_AFTER: u64 = 3;
 /// How many seconds a container that started during the change may take to connect.
 const STARTUP: i64 = 120;
 

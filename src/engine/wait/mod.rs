@@ -8,11 +8,12 @@ use serde_json::Value;
 
 use super::Condition;
 use super::execution::{CONTINUE, Execution, timed_out};
-use super::gitops;
+use super::manual_pause;
 use crate::engine::helper_pod::{self, Stage};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
+use crate::kube::objects::Kind;
 use crate::kube::read::Query;
 use crate::live::state::{BrokerPod, BrokerSet, PodState};
 use crate::rabbitmq::BootPhase::{
@@ -144,7 +145,7 @@ fn until(
 
             let symptom = failed_starts.find(run, &rollout, pod);
             if can_do_without {
-                if let Some(reason) = symptom.or(stuck_pods.reason(run, pod)?) {
+                if let Some(reason) = symptom.or(stuck_pods.reason(run, pod)) {
                     go_on_without(pod, reason);
                 }
                 continue;
@@ -223,7 +224,7 @@ fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
     }
 
     let limit = run.plan.requested_timeout.unwrap_or(run.plan.timeout.max(MIN_STOP_LIMIT));
-    let names: Vec<String> = pods.iter().map(|pod| format!("pod/{pod}")).collect();
+    let names: Vec<String> = pods.iter().map(|pod| Kind::Pod.named(pod).to_string()).collect();
     let get = kubectl::get(&run.plan.target, &names);
 
     let reached = poll(run, limit, || {
@@ -233,7 +234,7 @@ fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
             pod.state = PodState::Terminating;
             run.progress.broker(&milestones::update_for(&pod));
         }
-        gitops::require_scaled_down(run, pods)?;
+        require_scaled_down(run, pods)?;
         Ok(Some(remaining.is_empty()))
     })?;
 
@@ -245,10 +246,22 @@ fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
     Ok(())
 }
 
+/// Fails if the StatefulSet wants these stopping pods back, although the user said that Argo CD or
+/// Flux is paused.
+fn require_scaled_down(run: &Execution<'_>, pods: &[String]) -> Result<()> {
+    let Some(sync) = run.plan.unpaused.first() else { return Ok(()) };
+
+    let replicas = observe(run, &[])?.0.map_or(0, |set| set.replicas as usize);
+    if run.plan.names.pods.iter().take(replicas).any(|pod| pods.contains(pod)) {
+        return Err(manual_pause::scaled_up_again(run.plan, &sync.object).into());
+    }
+    Ok(())
+}
+
 /// Waits for a helper pod's script to reach this stage.
 fn until_stage(run: &Execution<'_>, name: &str, wanted: Stage, limit: Duration) -> Result<()> {
     let target = &run.plan.target;
-    let get = kubectl::get(target, &[format!("pod/{name}")]);
+    let get = kubectl::get(target, &[Kind::Pod.named(name).to_string()]);
 
     let mut stuck_pods = StuckPods::default();
     let reached = poll(run, limit, || {
@@ -283,7 +296,7 @@ fn until_stage(run: &Execution<'_>, name: &str, wanted: Stage, limit: Duration) 
         let verb = if wanted == Stage::Running { "start" } else { "complete" };
         let text =
             format!("the helper pod `{name}` did not {verb} within {}", format_duration(limit));
-        let events = target.kubectl(&["events", "--for", &format!("pod/{name}")]);
+        let events = target.kubectl(&["events", "--for", &Kind::Pod.named(name).to_string()]);
         return Err(timed_out(text).hint(events.comment("shows why")).into());
     }
     Ok(())

@@ -8,8 +8,7 @@ use super::kind_of_failed_start;
 use crate::engine::execution::Execution;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::kubectl;
-use crate::kube::objects::{self, Event};
+use crate::kube::objects::Event;
 use crate::live::state::{BrokerPod, PodState};
 use crate::text::printable::one_line;
 
@@ -34,32 +33,23 @@ impl StuckPods {
             None if run.plan.fails_on_stuck_pods => GRACE_SECONDS,
             None => return Ok(()),
         };
-        match self.find(run, pod, grace)? {
+        match self.find(run, pod, grace) {
             Some(obstacle) => Err(failure(kind_of_failed_start(run), &pod.name, &obstacle).into()),
             None => Ok(()),
         }
     }
 
     /// Why the pod has been stuck for a while, if it has.
-    pub(super) fn reason(
-        &mut self,
-        run: &Execution<'_>,
-        pod: &BrokerPod,
-    ) -> Result<Option<String>> {
-        Ok(self.find(run, pod, GRACE_SECONDS)?.map(|obstacle| obstacle.to_string()))
+    pub(super) fn reason(&mut self, run: &Execution<'_>, pod: &BrokerPod) -> Option<String> {
+        self.find(run, pod, GRACE_SECONDS).map(|obstacle| obstacle.to_string())
     }
 
-    fn find(
-        &mut self,
-        run: &Execution<'_>,
-        pod: &BrokerPod,
-        grace: i64,
-    ) -> Result<Option<PodState>> {
+    fn find(&mut self, run: &Execution<'_>, pod: &BrokerPod, grace: i64) -> Option<PodState> {
         let obstacle = self.lasting_obstacle(pod, grace, run.context.now().as_second());
-        if matches!(obstacle, Some(PodState::Unschedulable(_))) && awaits_node(run, pod)? {
-            return Ok(None);
+        if matches!(obstacle, Some(PodState::Unschedulable(_))) && awaits_node(run, pod) {
+            return None;
         }
-        Ok(obstacle)
+        obstacle
     }
 
     fn lasting_obstacle(&mut self, pod: &BrokerPod, grace: i64, now: i64) -> Option<PodState> {
@@ -91,14 +81,13 @@ fn failure(kind: ErrorKind, pod: &str, obstacle: &PodState) -> Failure {
 }
 
 /// Whether an autoscaler is provisioning a node for the pod.
-pub(crate) fn awaits_node(run: &Execution<'_>, pod: &BrokerPod) -> Result<bool> {
-    let listed = run.read(&kubectl::list_all(&run.plan.target, "events")).visible();
-    let events: Vec<Event> = objects::read_all(&listed)?;
+pub(crate) fn awaits_node(run: &Execution<'_>, pod: &BrokerPod) -> bool {
+    let events = run.context.tools.api(&run.plan.target).list::<Event>().visible();
 
-    Ok(events.iter().any(|event| {
+    events.iter().any(|event| {
         event.involved_object.uid.as_ref() == Some(&pod.uid)
             && NODE_IS_COMING.contains(&event.reason.as_str())
-    }))
+    })
 }
 
 #[cfg(test)]

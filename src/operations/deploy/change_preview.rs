@@ -13,6 +13,7 @@ use crate::definitions::Definitions;
 use crate::diagnosis::forecast::drift;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
+use crate::kube::objects::manifest::{Manifest, Unreadable};
 use crate::live::credentials;
 use crate::live::preview::render::render_chart;
 use crate::live::preview::{UpgradePreview, preview};
@@ -21,13 +22,13 @@ use crate::profile::Profile;
 use crate::profile::Release;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretKind;
-use crate::system::yaml;
 use crate::text::mqctl;
 use crate::{chart, helm, rabbitmq};
 
+#[derive(Default)]
 pub(crate) struct ChangePreview {
     pub(crate) next: NextRevision,
-    /// All objects in the next revision. Empty if Helm didn't render it.
+    /// All objects in the next revision. Empty if Helm didn't render it, or if it's unreadable.
     pub(crate) objects: Vec<Value>,
 }
 
@@ -43,12 +44,15 @@ impl ChangePreview {
         is_plan: bool,
         definitions: Option<&Definitions>,
     ) -> Result<Self> {
-        let next = fetch_next_revision(context, request, definitions)
+        let mut next = fetch_next_revision(context, request, definitions)
             .map_err(|error| with_adopt_hint(error, &request.release.profile.name))?;
 
         let objects = match &next.preview {
             Some(preview) => preview.rendered.clone(),
-            None => render_first_revision(context, request, is_plan)?,
+            None => render_first_revision(context, request, is_plan)?.unwrap_or_else(|reason| {
+                next.unreadable = Some(reason);
+                Vec::new()
+            }),
         };
         Ok(Self { next, objects })
     }
@@ -71,7 +75,9 @@ fn fetch_next_revision(
     let queries = drift::status_query(profile, definitions)
         .with(rabbitmq::queue_report::DETAILS)
         .commands(target, state.running(), &profile.credentials.username, secrets);
-    let (preview, replies) = compare_revisions(context, request, queries)?;
+    let (comparison, replies) = compare_revisions(context, request, queries)?;
+    let unreadable = comparison.as_ref().err().cloned();
+    let preview = comparison.ok().flatten();
 
     let cannot_grow = preview.as_ref().and_then(|preview| {
         recreate_statefulset::fetch_resize_error(&context.tools, request, &preview.changes)
@@ -90,26 +96,28 @@ fn fetch_next_revision(
     };
     credentials::check_against_brokers(request.credentials, release, &answers, known)?;
 
-    let backup = backup::file(context, target)?;
+    let backup = Some(backup::file(context, target)?);
     let secrets_to_keep = replaced_secrets::fetch(&context.tools, request, preview.as_ref())?;
 
-    Ok(NextRevision { preview, answers, cannot_grow, secrets_to_keep, backup: Some(backup) })
+    Ok(NextRevision { preview, unreadable, answers, cannot_grow, secrets_to_keep, backup })
 }
 
-/// Returns the next revision if Helm can compare it with the last one. Always returns the replies
-/// to `broker_queries`.
+/// The next revision, if Helm can compare it with the last one.
+type Comparison = Result<Option<UpgradePreview>, Unreadable>;
+
+/// Always returns the replies to `broker_queries`.
 fn compare_revisions(
     context: &Context,
     request: &ChangeRequest<'_>,
     broker_queries: Vec<CommandSpec>,
-) -> Result<(Option<UpgradePreview>, Vec<CommandOutput>)> {
+) -> Result<(Comparison, Vec<CommandOutput>)> {
     let Release { profile, target, .. } = request.release;
     let secrets = &request.credentials.secrets;
     // Helm can't compare the revisions if its last operation was interrupted.
     let can_compare = request.state.release.get().is_some_and(|release| !release.pending());
     if !can_compare || request.opt_ins.without_chart {
         let replies = context.tools.run_all_with_secrets(&broker_queries, secrets);
-        return Ok((None, replies.into_iter().collect::<Result<_>>()?));
+        return Ok((Ok(None), replies.into_iter().collect::<Result<_>>()?));
     }
 
     extract_chart(request)?;
@@ -125,7 +133,7 @@ fn compare_revisions(
         broker_queries,
         secrets,
     )?;
-    Ok((Some(preview), replies))
+    Ok((preview.map(Some), replies))
 }
 
 /// Adds a hint if the chart couldn't find mqctl's Secret, since the brokers still have its
@@ -145,11 +153,11 @@ fn render_first_revision(
     context: &Context,
     request: &ChangeRequest<'_>,
     is_plan: bool,
-) -> Result<Vec<Value>> {
+) -> Result<Result<Vec<Value>, Unreadable>> {
     let ChangeRequest { release, state, .. } = *request;
     let Release { profile, target, .. } = release;
     if state.release.is_present() || request.opt_ins.without_chart {
-        return Ok(Vec::new());
+        return Ok(Ok(Vec::new()));
     }
 
     // The built-in chart is always valid without values, so an install can skip rendering it. If
@@ -159,7 +167,7 @@ fn render_first_revision(
         profile.uses_embedded_chart() && !profile.uses_operator() && profile.values.is_empty();
     let has_objects = state.stateful_set.is_some() || !state.services.is_empty();
     if is_default && !has_objects && !is_plan {
-        return Ok(Vec::new());
+        return Ok(Ok(Vec::new()));
     }
 
     // The values keep the placeholder `(password)`, because the password may not exist yet.
@@ -172,7 +180,7 @@ fn render_first_revision(
     // server-side dry run.
     if state.assigns_users {
         let reply = context.tools.run_with_secrets(&helm::with_server_lookup(dry_run), secrets)?;
-        return Ok(yaml::parse_documents(&helm::read_rendered(&reply)?));
+        return Ok(read_objects(&helm::read_rendered(&reply)?));
     }
 
     let reply = context.tools.run_with_secrets(&dry_run, secrets)?;
@@ -180,11 +188,11 @@ fn render_first_revision(
     // the release is pending.
     if request.opt_ins.replaces_release && !reply.success() {
         let objects = render_offline(context, request)?;
-        if !objects.is_empty() {
+        if !objects.as_ref().is_ok_and(Vec::is_empty) {
             return Ok(objects);
         }
     }
-    Ok(yaml::parse_documents(&helm::read_rendered(&reply)?))
+    Ok(read_objects(&helm::read_rendered(&reply)?))
 }
 
 /// Renders all of the chart's objects without the cluster, for when Helm refuses to compare them
@@ -193,9 +201,16 @@ fn render_first_revision(
 /// # Errors
 /// Helm can't be started. If the chart fails to render, the result is empty, and Helm reports the
 /// reason later.
-pub(crate) fn render_offline(context: &Context, request: &ChangeRequest<'_>) -> Result<Vec<Value>> {
+pub(crate) fn render_offline(
+    context: &Context,
+    request: &ChangeRequest<'_>,
+) -> Result<Result<Vec<Value>, Unreadable>> {
     let reply = render_chart(&context.tools, &context.cache()?, request.release, request.state)?;
-    Ok(if reply.success() { yaml::parse_documents(&reply.stdout) } else { Vec::new() })
+    Ok(if reply.success() { read_objects(&reply.stdout) } else { Ok(Vec::new()) })
+}
+
+fn read_objects(manifest: &str) -> Result<Vec<Value>, Unreadable> {
+    Manifest::parse(manifest).map(Manifest::into_objects)
 }
 
 fn extract_chart(request: &ChangeRequest<'_>) -> Result<()> {

@@ -15,6 +15,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm::manifest_diff::ChangeKind;
 use crate::kube::objects::Metadata;
 use crate::kube::objects::container::Container;
+use crate::kube::objects::manifest::Unreadable;
 use crate::kube::objects::network_policy::Direction::Ingress;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::live::applications::{Applications, Wanted};
@@ -56,13 +57,15 @@ pub(super) fn check(
     // A first install of the default chart isn't rendered in advance.
     let exposes_more = new_ports.iter().any(|port| !old_ports.contains(port));
     let must_render = objects.is_empty() && exposes_more;
-    let next = if must_render { render_offline(context, change)? } else { objects.to_vec() };
-    let deployed = match change.preview() {
-        Some(preview) => preview.deployed.clone(),
-        None if change.state.release.is_present() => next.clone(),
-        None => Vec::new(),
+    let next = if must_render { render_offline(context, change)? } else { Ok(objects.to_vec()) };
+    let revisions = match next.and_then(|next| read_revisions(change, next)) {
+        Ok(revisions) => revisions,
+        Err(reason) => {
+            let warning = format!("mqctl didn't check that clients can connect: {reason}");
+            found.warnings.push(warning.into());
+            return Ok(found);
+        }
     };
-    let revisions = [deployed, next].map(RenderedRelease::new);
     let [deployed, next] = &revisions;
 
     // A closed port that's already exposed must not block a repair.
@@ -99,6 +102,19 @@ pub(super) fn check(
         found.breakage = find_cut_off(context, release, &revisions, &narrowed(before, &after));
     }
     Ok(found)
+}
+
+/// The deployed revision and the next one.
+fn read_revisions(
+    change: &ReleaseChange<'_>,
+    next: Vec<Value>,
+) -> Result<[RenderedRelease; 2], Unreadable> {
+    let deployed = match change.preview() {
+        Some(preview) => preview.deployed.clone(),
+        None if change.state.release.is_present() => next.clone(),
+        None => Vec::new(),
+    };
+    Ok([RenderedRelease::new(deployed)?, RenderedRelease::new(next)?])
 }
 
 /// Everything in a revision that decides where connections go, apart from the listeners.

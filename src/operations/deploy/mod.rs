@@ -1,10 +1,13 @@
 //! Brings a release in line with its profile, for `install`, `upgrade` and `plan`.
-//! `prepare` turns a `ChangeRequest` into a `ReleaseChange`, and `planner` turns that into steps.
+//! `prepare` makes a `ChangeRequest`, `read` gathers the `DeployFacts` for it, and `planner` turns
+//! both into steps without any I/O.
 
 pub(crate) mod change_preview;
 mod client_access;
+pub mod facts;
 mod khepri_migration;
 pub(crate) mod load_balancers;
+pub(crate) mod local_credentials;
 pub mod next_revision;
 mod notes;
 pub(crate) mod object_changes;
@@ -15,6 +18,7 @@ pub(crate) mod preconditions;
 pub(crate) mod prepare;
 pub(crate) mod prerequisites;
 pub(crate) mod profile_changes;
+mod read;
 pub(crate) mod references;
 pub mod release_change;
 mod released_volumes;

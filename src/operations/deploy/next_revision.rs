@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use crate::kube::api::ApiError;
+use crate::kube::objects::manifest::Unreadable;
 use crate::live::preview::UpgradePreview;
 use crate::live::state::ClusterState;
 use crate::rabbitmq::BrokerStatus;
@@ -12,6 +13,8 @@ use crate::rabbitmq::BrokerStatus;
 pub struct NextRevision {
     /// `None` if Helm cannot compare the revisions, as after an interrupted upgrade.
     pub preview: Option<UpgradePreview>,
+    /// Why there is no preview, or no objects for a new release, although Helm rendered the chart.
+    pub unreadable: Option<Unreadable>,
     /// Each running broker's pod name, with its response or the reason it didn't respond.
     pub answers: Vec<(String, Result<BrokerStatus, String>)>,
     /// Why the API server won't let the volumes grow.

@@ -126,7 +126,7 @@ metadata: {name: gone}
     fn ignores_the_values_digest() {
         let new = OLD.replace("mqctl/values: one", "mqctl/values: two");
         assert_eq!(
-            ManifestDiff::between(OLD, &new),
+            ManifestDiff::between(OLD, &new).unwrap(),
             ManifestDiff::default(),
             "the changes behind the digest are listed instead"
         );
@@ -141,7 +141,7 @@ metadata: {name: gone}
             .replace("x:1", "x:2")
             .replace("value: t", "value: u")
             .replace("Service", "ServiceAccount");
-        let changes = ManifestDiff::between(OLD, &new);
+        let changes = ManifestDiff::between(OLD, &new).unwrap();
 
         assert_eq!(
             lines(&changes),
@@ -174,14 +174,14 @@ spec: {volumeClaimTemplates: [{metadata: {name: d}}]}
             "{metadata: {name: d}",
             "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: d}",
         );
-        assert_eq!(ManifestDiff::between(old, &new), ManifestDiff::default());
+        assert_eq!(ManifestDiff::between(old, &new).unwrap(), ManifestDiff::default());
     }
 
     #[test]
     fn masks_secret_objects() {
         let secret =
             |data: &str| format!("kind: Secret\nmetadata: {{name: s}}\ndata: {{x: {data}}}\n");
-        let changes = ManifestDiff::between(&secret("b2xk"), &secret("bmV3"));
+        let changes = ManifestDiff::between(&secret("b2xk"), &secret("bmV3")).unwrap();
         assert_eq!(lines(&changes), ["~ Secret/s", "    data.x: (masked) -> (masked)"]);
     }
 
@@ -189,7 +189,7 @@ spec: {volumeClaimTemplates: [{metadata: {name: d}}]}
     fn names_immutable_fields() {
         let new =
             OLD.replace("serviceName: q", "serviceName: r\n  volumeClaimTemplates: [{name: d}]");
-        let changes = ManifestDiff::between(OLD, &new);
+        let changes = ManifestDiff::between(OLD, &new).unwrap();
         assert_eq!(changes.immutable, ["spec.serviceName", "spec.volumeClaimTemplates"]);
         assert!(!changes.restarts_pods);
     }

@@ -79,7 +79,11 @@ pub(super) fn adoption(
     let objects = match preview {
         Ok(preview) => new_objects(state, preview),
         Err(error) if helm::is_about_ownership(error) => {
-            change_preview::render_offline(context, request)?
+            // Without the objects, Helm's own error says the most.
+            let Ok(objects) = change_preview::render_offline(context, request)? else {
+                return Ok(None);
+            };
+            objects
         }
         Err(_) => return Ok(None),
     };
@@ -117,7 +121,7 @@ fn require_same_data(
 ) -> Result<(), Failure> {
     let ChangeRequest { release, state, .. } = *request;
     let [current, next] = [current, next].map(|objects| RenderedRelease::new(objects.to_vec()));
-    let Some(separation) = ExistingData::of(release, state).separation(release, &current, &next)
+    let Some(separation) = ExistingData::of(release, state).separation(release, &current?, &next?)
     else {
         return Ok(());
     };

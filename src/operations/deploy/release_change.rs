@@ -11,6 +11,7 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::compatibility::Compatibility;
 use crate::diagnosis::forecast::drift::Difference;
 use crate::engine::Deploy;
+use crate::kube::objects::{self, Kind};
 use crate::live::preview::UpgradePreview;
 use crate::live::preview::render::chart_values;
 use crate::live::state::BrokerPod;
@@ -98,9 +99,9 @@ impl ReleaseChange<'_> {
     /// The StatefulSet's manifest after the change. Without a preview, that's the current one.
     pub(super) fn next_stateful_set(&self) -> &Value {
         let name = &self.release.target.stateful_set;
-        let mut rendered = self.preview().into_iter().flat_map(|preview| &preview.rendered);
-        let next = rendered
-            .find(|object| object["kind"] == "StatefulSet" && object["metadata"]["name"] == **name);
+        let rendered = self.preview().into_iter().flat_map(|preview| &preview.rendered);
+        let is_set = |object: &&Value| Kind::of(object) == Some(Kind::StatefulSet);
+        let next = rendered.filter(is_set).find(|object| objects::name(object) == name);
         let live = self.state.stateful_set.as_ref().map(|set| &set.manifest);
 
         next.or(live).unwrap_or(&Value::Null)

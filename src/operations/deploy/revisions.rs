@@ -10,52 +10,55 @@ use crate::context::Context;
 use crate::diagnosis::forecast::compatibility::removals::{self, Removals};
 use crate::diagnosis::forecast::compatibility::restrictions::Restrictions;
 use crate::engine::Step;
+use crate::engine::deploy::gate;
 use crate::engine::regression::Intended;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
+use crate::kube::objects::manifest::Unreadable;
 use crate::live::applications::Applications;
 use crate::live::data_location::ExistingData;
 use crate::live::deployed::Deployed;
 use crate::live::failed_read::Read;
 use crate::live::refusals::refusal;
 use crate::live::rendered::RenderedRelease;
+use crate::live::state::ClusterState;
 use crate::text::{Text, mqctl, text};
 
 /// The objects before and after a change. Both lists are empty if Helm won't run.
-pub(super) struct Revisions {
+struct Revisions {
     deployed: RenderedRelease,
     next: RenderedRelease,
 }
 
 impl Revisions {
     /// Only calls Helm after an interrupted upgrade, which has no preview.
-    pub(super) fn fetch(
+    fn fetch(
         context: &Context,
         request: &ChangeRequest<'_>,
         preview: &ChangePreview,
-    ) -> Result<Self> {
-        let is_pending =
-            request.state.release.get().is_some_and(HelmRelease::is_interrupted_upgrade);
-        if !is_pending || request.opt_ins.without_chart {
-            let deployed = preview.next.preview.as_ref().map_or(&[][..], |it| &it.deployed);
-            return Ok(Self {
-                deployed: RenderedRelease::new(deployed.to_vec()),
-                next: RenderedRelease::new(preview.objects.clone()),
-            });
+    ) -> Result<Result<Self, Unreadable>> {
+        if let Some(reason) = &preview.next.unreadable {
+            return Ok(Err(reason.clone()));
         }
 
         let latest = request.state.release.get();
-        let deployed = Deployed::fetch(&context.tools, &request.release.target, latest)?;
-        let deployed = RenderedRelease::parse(&deployed.manifest);
-        Ok(Self { deployed, next: RenderedRelease::new(render_offline(context, request)?) })
+        let is_pending = latest.is_some_and(HelmRelease::is_interrupted_upgrade);
+        let (deployed, next) = if is_pending && !request.opt_ins.without_chart {
+            let deployed = Deployed::fetch(&context.tools, &request.release.target, latest)?;
+            (RenderedRelease::parse(&deployed.manifest), render_offline(context, request)?)
+        } else {
+            let deployed = preview.next.preview.as_ref().map_or(&[][..], |it| &it.deployed);
+            (RenderedRelease::new(deployed.to_vec()), Ok(preview.objects.clone()))
+        };
+        Ok(deployed.and_then(|deployed| Ok(Self { deployed, next: RenderedRelease::new(next?)? })))
     }
 
     /// Returns what the user has to confirm.
     ///
     /// # Errors
     /// The brokers would start without their data.
-    pub(super) fn check(
+    fn check(
         &self,
         context: &Context,
         request: &ChangeRequest<'_>,
@@ -181,11 +184,34 @@ pub(super) struct Fallout {
     announcements: Vec<String>,
     pub(super) intended: Intended,
     pub(super) warning: Option<Text>,
+    /// Why none of this is known.
+    pub(super) unreadable: Option<Unreadable>,
 }
 
 impl Fallout {
+    /// # Errors
+    /// The brokers would start without their data.
+    pub(super) fn fetch(
+        context: &Context,
+        request: &ChangeRequest<'_>,
+        preview: &ChangePreview,
+    ) -> Result<Self> {
+        match Revisions::fetch(context, request, preview)? {
+            Ok(revisions) => revisions.check(context, request, &preview.next),
+            Err(reason) => Ok(Self { unreadable: Some(reason), ..Self::default() }),
+        }
+    }
+
     /// Adds the effects to the Helm step. The user has to confirm any breakage with the release name.
-    pub(super) fn declare(&self, mut step: Step) -> Step {
+    pub(super) fn declare(&self, mut step: Step, state: &ClusterState) -> Step {
+        if let Some(reason) = &self.unreadable {
+            let warning = format!("mqctl didn't check how this change affects clients: {reason}");
+            step.warnings.push(warning.into());
+            if state.stateful_set.is_some() {
+                step.needs_release_name = Some(gate::UNCHECKED);
+            }
+        }
+
         step.effects.extend(self.breakage.iter().chain(&self.announcements).map(Text::from));
         if !self.breakage.is_empty() {
             step.needs_release_name = Some("this can break applications");

@@ -7,6 +7,7 @@ use super::request::ChangeRequest;
 use crate::context::Context;
 use crate::engine::Caveat;
 use crate::kube::kubectl;
+use crate::kube::objects::Kind;
 use crate::kube::objects::{self, SecretObject};
 use crate::kube::target::Target;
 use crate::live::credentials::generated_passwords::PasswordOrigin;
@@ -30,9 +31,10 @@ pub(super) fn check(context: &Context, request: &ChangeRequest<'_>) -> Result<Op
     }
 
     let home = Target { namespace: profile.namespace.to_string(), ..target.clone() };
-    let secret = format!("secret/{}", names.secret);
-    let set = format!("statefulset/{}", names.stateful_set);
-    let wanted = [secret.clone(), set.clone(), format!("secret/{}", names.user_passwords)];
+    let secret = Kind::Secret.named(&names.secret).to_string();
+    let set = Kind::StatefulSet.named(&names.stateful_set).to_string();
+    let wanted =
+        [secret.clone(), set.clone(), Kind::Secret.named(&names.user_passwords).to_string()];
     let read = context.tools.read(&kubectl::get(&home, &wanted));
     if read.is_absent(&secret) || read.is_absent(&set) {
         return Ok(None);
@@ -46,7 +48,7 @@ pub(super) fn check(context: &Context, request: &ChangeRequest<'_>) -> Result<Op
     }
 
     let mut shared = Vec::new();
-    for object in read.permitted()?.iter().filter(|it| objects::kind(it) == "Secret") {
+    for object in read.permitted()?.iter().filter(|it| Kind::of(it) == Some(Kind::Secret)) {
         let theirs: SecretObject = objects::read(object)?;
         if theirs.metadata.name == names.secret {
             let theirs = read_secret(&theirs);

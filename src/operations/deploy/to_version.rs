@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 
+use super::local_credentials;
 use super::prepare::{self, PreparedPlan};
 use super::request::{Mode, OptIns};
 use super::upgrade_path;
@@ -30,7 +31,7 @@ pub(crate) fn prepare(
     let tag = upgrade_path::target_tag(&release.profile, &state, version)?;
     let edit = set_tag(context, &mut release.profile, &tag)?;
 
-    let local = prepare::read_local_credentials(context, &release.profile)?;
+    let local = local_credentials::read(context, &release.profile)?;
     let mut prepared = prepare::prepare_for(context, &release, local, mode, opt_ins)?;
 
     // Only ask for a manual edit once the upgrade is known to be possible.

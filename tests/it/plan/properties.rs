@@ -14,14 +14,13 @@ use mqctl::live::Live;
 use mqctl::live::credentials::{CredentialOrigin, ResolvedCredentials};
 use mqctl::live::preview::UpgradePreview;
 use mqctl::live::state::{BrokerSet, ClusterState, Existence};
+use mqctl::operations::deploy::facts::DeployFacts;
 use mqctl::operations::deploy::next_revision::NextRevision;
-use mqctl::operations::deploy::planner::{Additions, install};
-use mqctl::operations::deploy::release_change::{ReleaseChange, Transition};
+use mqctl::operations::deploy::planner;
 use mqctl::operations::deploy::request::{ChangeRequest, DeployCommand, OptIns};
 use mqctl::operations::lifecycle::delete;
 use mqctl::profile;
 use mqctl::profile::{Profile, Release};
-use mqctl::rabbitmq::service_level::Intended;
 use mqctl::system::process::{CommandSpec, Program};
 use mqctl::system::secret::{SecretKind, SecretStore};
 use mqctl::system::secrets_file;
@@ -195,17 +194,8 @@ fn planned(
         finishes_step_first: false,
         opt_ins: OptIns::default(),
     };
-    let given = ReleaseChange {
-        request,
-        next: &NextRevision { preview, ..NextRevision::default() },
-        transition: Transition::default(),
-        compatibility: None,
-        intended: &Intended::default(),
-        import: None,
-        forecast: &[],
-        drift: &[],
-    };
-    install(&given, Additions::default())
+    let facts = DeployFacts::of(NextRevision { preview, ..NextRevision::default() });
+    planner::plan(request, &facts)
         .map(|planned| planned.to_plan())
         .map_err(|error| format!("{error:#}"))
 }

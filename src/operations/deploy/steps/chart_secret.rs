@@ -2,26 +2,27 @@
 //! read mqctl's instead, but applications and the chart's documentation expect this one.
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::engine::{Step, Verb};
-use crate::helm::manifest_diff::{RESOURCE_POLICY, object_name};
+use crate::helm::manifest_diff::RESOURCE_POLICY;
 use crate::kube::kubectl;
-use crate::kube::objects::Kind;
+use crate::kube::objects::{Kind, SecretObject, manifest};
 use crate::kube::tools::Tools;
 use crate::live::credentials;
 use crate::live::credentials::chart_secrets;
 use crate::operations::credentials::credentials_secret::manifest_up_to_data;
+use crate::operations::deploy::change_preview::ChangePreview;
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::profile::{Release, SecretSource};
 use crate::system::process::StdinPart;
 
 /// `None` unless this is a first install, and the Secret neither exists nor is among the chart's
-/// `objects`. If the user deletes it later, it stays deleted.
+/// objects. If the user deletes it later, it stays deleted.
 pub(crate) fn create(
     tools: &Tools,
     change: &ReleaseChange<'_>,
-    objects: &[Value],
+    preview: &ChangePreview,
 ) -> Result<Option<Step>> {
     let Release { profile, target, names } = change.release;
     let name = &names.stateful_set;
@@ -38,8 +39,9 @@ pub(crate) fn create(
         && change.state.release.is_missing()
         && change.state.restored_annotations.is_none()
         && !change.opt_ins.without_chart;
-    let is_rendered = objects.iter().any(|it| object_name(it) == format!("Secret/{name}"));
-    if keys.is_empty() || !is_first_install || is_rendered {
+    let may_be_rendered = preview.next.unreadable.is_some()
+        || !matches!(manifest::one_among::<SecretObject>(&preview.objects, name), Ok(None));
+    if keys.is_empty() || !is_first_install || may_be_rendered {
         return Ok(None);
     }
     if !chart_secrets::fetch(tools, target, std::slice::from_ref(name))?.is_empty() {

@@ -19,8 +19,8 @@ use crate::kube::target::Target;
 use crate::live::refusals::require_ready_pod;
 use crate::operations::definitions::compare::{Broker, compare, fetch_cut_offs, fetch_pruning};
 use crate::operations::definitions::prune::Pruning;
-use crate::operations::definitions::tasks::{compare_definitions, verify_definitions};
-use crate::operations::definitions::{backup, import, kept_passwords, profile_file};
+use crate::operations::definitions::tasks::{compare_definitions, import_op, verify_definitions};
+use crate::operations::definitions::{backup, kept_passwords, profile_file};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::request::ChangeRequest;
 use crate::profile::Profile;
@@ -223,7 +223,7 @@ impl LateImport {
 
 impl Task for LateImport {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![import::op(target, &target.first_pod(), &self.file)]
+        vec![import_op(target, &target.first_pod(), &self.file)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {

@@ -5,6 +5,7 @@ pub(super) mod chart_secret;
 pub(crate) mod default_queue_type;
 pub(crate) mod definitions;
 pub(crate) mod distribution;
+pub(crate) mod export;
 pub(super) mod headless_service;
 pub(crate) mod protection;
 pub(crate) mod read_back;

@@ -12,6 +12,7 @@ use crate::engine::report::TaskOutput;
 use crate::engine::{Step, Task, Verb, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
+use crate::kube::objects::Kind;
 use crate::live::credentials::users::UserState;
 use crate::live::state::ClusterState;
 use crate::operations::deploy::release_change::ReleaseChange;
@@ -137,10 +138,12 @@ impl Task for CompareWithProfile {
 fn wait_for_objects(run: &Execution<'_>, release: &Release) -> Result<ClusterState> {
     let names = &release.names;
     let services = names.services.iter().chain([&names.external_service]);
-    let mut wanted = vec![format!("statefulset/{}", names.stateful_set)];
-    wanted.extend(services.map(|name| format!("service/{name}")));
-    wanted.extend(names.pods.iter().map(|name| format!("pod/{name}")));
-    wanted.extend(names.claims.iter().map(|name| format!("persistentvolumeclaim/{name}")));
+    let mut wanted = vec![Kind::StatefulSet.named(&names.stateful_set).to_string()];
+    wanted.extend(services.map(|name| Kind::Service.named(name).to_string()));
+    wanted.extend(names.pods.iter().map(|name| Kind::Pod.named(name).to_string()));
+    wanted.extend(
+        names.claims.iter().map(|name| Kind::PersistentVolumeClaim.named(name).to_string()),
+    );
     let get = kubectl::get(&release.target, &wanted);
 
     let mut last_state = None;

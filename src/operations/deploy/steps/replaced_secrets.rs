@@ -25,11 +25,12 @@ pub(crate) fn fetch(
         let existing = chart_secrets::fetch(tools, target, &removed(&preview.changes.objects))?;
         return Ok(chart_secrets::names(&existing));
     }
-    if !request.state.release.get().is_some_and(HelmRelease::pending) {
+    let may_drop = |release: &HelmRelease| release.pending() || !request.opt_ins.without_chart;
+    if !request.state.release.get().is_some_and(may_drop) {
         return Ok(Vec::new());
     }
 
-    // Helm can't preview anything after an interruption, so it might drop any of them.
+    // Without a preview, Helm might drop any of them.
     let mut secrets: Vec<SecretObject> = tools.read(&kubectl::list_secrets(target)).parse()?;
     secrets.retain(|secret| chart_secrets::is_from_chart(&secret.metadata, target));
     Ok(chart_secrets::names(&secrets))

@@ -2,43 +2,20 @@
 
 use anyhow::{Result, bail, ensure};
 
-use super::manifests::{Revision, items};
+use super::manifests::{Revision, items, without_contacts};
 use crate::chart::ResourceNames;
 use crate::rabbitmq::plugins;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::{conf, erlang};
 
-/// The rabbitmq.conf prefixes that make a broker look for peers, or import shovels and federation
-/// links.
-const CONTACT_SETTINGS: [&str; 6] = [
-    "cluster_formation.peer_discovery_backend",
-    "cluster_formation.classic_config.",
-    "cluster_formation.target_cluster_size_hint",
-    "definitions.",
-    "load_definitions",
-    "management.load_definitions",
-];
-
-/// Their counterparts in Erlang terms and arguments, where they can't be removed reliably.
+/// What makes a broker contact others in Erlang terms and arguments, where it can't be removed
+/// reliably.
 const CONTACT_TERMS: [&str; 5] =
     ["cluster_nodes", "cluster_formation", "definitions", "shovels", "setcookie"];
 
 /// Volumes that are read-only or belong to a single pod.
 const HARMLESS_VOLUMES: [&str; 6] =
     ["configMap", "secret", "projected", "downwardAPI", "emptyDir", "image"];
-
-/// Comments those settings out, so that RabbitMQ's line numbers stay right.
-pub(super) fn without_contacts(file: &str) -> String {
-    let mut text = String::new();
-    for line in file.split_inclusive('\n') {
-        let key = conf::setting(line).map_or("", |setting| setting.key);
-        if CONTACT_SETTINGS.iter().any(|prefix| key.starts_with(prefix)) {
-            text += "# ";
-        }
-        text += line;
-    }
-    text
-}
 
 /// # Errors
 /// A trial could do harm, or would lack something that real brokers have.

@@ -7,8 +7,8 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use super::isolation;
-use super::manifests::{LABEL, Revision};
-use super::verdict::{Verdict, Watch};
+use super::manifests::{LABEL, Revision, USERNAME};
+use super::verdict::{BootVerdict, Watch};
 use crate::engine::execution::Execution;
 use crate::engine::helper_pods;
 use crate::kube::kubectl;
@@ -22,8 +22,6 @@ use crate::system::secret::{Secret, SecretKind, SecretStore};
 
 /// Covers an image pull and a boot without data.
 const LIMIT: Duration = Duration::from_secs(300);
-
-pub(super) const USERNAME: &str = "trial";
 
 /// A missing permission only skips the trial, so the plan doesn't require any.
 pub(super) fn ops(target: &Target) -> Vec<Op> {
@@ -42,7 +40,7 @@ fn delete(target: &Target) -> CommandSpec {
 ///
 /// # Errors
 /// The user pressed Ctrl-C. Any other error makes the verdict unknown.
-pub(super) fn boot(run: &Execution<'_>, revision: &Revision) -> Result<Verdict> {
+pub(super) fn boot(run: &Execution<'_>, revision: &Revision) -> Result<BootVerdict> {
     boot_and_inspect(run, revision, |_| Ok(()))
 }
 
@@ -51,9 +49,9 @@ pub(super) fn boot_and_inspect(
     run: &Execution<'_>,
     revision: &Revision,
     inspect: impl FnOnce(&str) -> Result<()>,
-) -> Result<Verdict> {
+) -> Result<BootVerdict> {
     let verdict = start_and_watch(run, revision).and_then(|verdict| {
-        if let Verdict::Works { pod } = &verdict {
+        if let BootVerdict::Works { pod } = &verdict {
             inspect(pod)?;
         }
         Ok(verdict)
@@ -68,7 +66,7 @@ pub(super) fn boot_and_inspect(
 
     interruption?;
     run.context.stop_if_interrupted()?;
-    Ok(verdict.unwrap_or_else(|error| Verdict::Unknown(format!("{error:#}"))))
+    Ok(verdict.unwrap_or_else(|error| BootVerdict::Unknown(format!("{error:#}"))))
 }
 
 /// Leaves someone else's Job of the same name alone.
@@ -81,7 +79,7 @@ fn remove(run: &Execution<'_>) -> Result<()> {
     Ok(())
 }
 
-fn start_and_watch(run: &Execution<'_>, revision: &Revision) -> Result<Verdict> {
+fn start_and_watch(run: &Execution<'_>, revision: &Revision) -> Result<BootVerdict> {
     isolation::require(revision, &run.plan.names, run.secrets)?;
 
     // An earlier trial's pod and Secret may outlive its Job for a moment.

@@ -5,15 +5,29 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use super::isolation;
 use crate::engine::helper_pod;
 use crate::kube::objects;
 use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::rabbitmq::plugins;
+use crate::system::conf;
 
 /// The label of a trial's objects. Its value is different for each boot.
 pub(super) const LABEL: &str = "mqctl/trial";
+
+/// The trial broker's only user.
+pub(super) const USERNAME: &str = "trial";
+
+/// The rabbitmq.conf prefixes that make a broker look for peers, or import shovels and federation
+/// links.
+const CONTACT_SETTINGS: [&str; 6] = [
+    "cluster_formation.peer_discovery_backend",
+    "cluster_formation.classic_config.",
+    "cluster_formation.target_cluster_size_hint",
+    "definitions.",
+    "load_definitions",
+    "management.load_definitions",
+];
 
 /// The parts of a Helm revision that a broker boots from.
 #[derive(Clone)]
@@ -99,7 +113,7 @@ impl Revision {
 
         let mut files = BTreeMap::new();
         for (name, _) in mounted.filter_map(|it| it["data"].as_object()).flatten() {
-            files.insert(name.as_str(), isolation::without_contacts(self.file(name)));
+            files.insert(name.as_str(), without_contacts(self.file(name)));
         }
         files
     }
@@ -220,6 +234,19 @@ fn pull_only(sidecar: &Value) -> Value {
 
 fn is_native_sidecar(init_container: &Value) -> bool {
     init_container["restartPolicy"] == "Always"
+}
+
+/// Comments the [`CONTACT_SETTINGS`] out, so that RabbitMQ's line numbers stay right.
+pub(super) fn without_contacts(file: &str) -> String {
+    let mut text = String::new();
+    for line in file.split_inclusive('\n') {
+        let key = conf::setting(line).map_or("", |setting| setting.key);
+        if CONTACT_SETTINGS.iter().any(|prefix| key.starts_with(prefix)) {
+            text += "# ";
+        }
+        text += line;
+    }
+    text
 }
 
 pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {

@@ -8,7 +8,7 @@ use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::{Step, StepId, Task, Verb};
 use crate::error::{ErrorKind, Failure};
-use crate::kube::objects;
+use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::operations::deploy::release_change::ReleaseChange;
@@ -17,7 +17,7 @@ use crate::text::printable::one_line;
 use crate::ui::{output, progress};
 pub(crate) use comparison::compare_with_running;
 use manifests::Revision;
-use verdict::Verdict;
+use verdict::BootVerdict;
 
 mod comparison;
 mod explain;
@@ -87,7 +87,7 @@ fn prepare(change: &ReleaseChange<'_>, issues_certificate: bool) -> Option<Trial
     }
 
     // Helm's record can be forged and nobody reviews it, so it must not decide what a pod runs.
-    let files = preview.deployed.iter().filter(|it| objects::kind(it) == "ConfigMap").cloned();
+    let files = preview.deployed.iter().filter(|it| Kind::of(it) == Some(Kind::ConfigMap)).cloned();
     let running: Vec<_> = files.chain(change.state.manifest()).collect();
     let current = Revision::new(change.release, &running);
 
@@ -117,16 +117,16 @@ impl Task for Trial {
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         for revision in &self.revisions {
             let obstacle = match job::boot(run, revision)? {
-                Verdict::Works { .. } => continue,
-                Verdict::NoMatchingNode(reason) if self.changes_placement(revision) => {
+                BootVerdict::Works { .. } => continue,
+                BootVerdict::NoMatchingNode(reason) if self.changes_placement(revision) => {
                     let reasons = [format!("no node matches its scheduling rules: {reason}")];
                     return Err(self.rejection(run, revision, &reasons).into());
                 }
-                Verdict::NoMatchingNode(reason) | Verdict::Unknown(reason) => reason,
-                Verdict::Fails(_) if self.fails_without_change(run)? => {
+                BootVerdict::NoMatchingNode(reason) | BootVerdict::Unknown(reason) => reason,
+                BootVerdict::Fails(_) if self.fails_without_change(run)? => {
                     "it also fails with the current settings".to_owned()
                 }
-                Verdict::Fails(reasons) => {
+                BootVerdict::Fails(reasons) => {
                     return Err(self.rejection(run, revision, &reasons).into());
                 }
             };
@@ -153,7 +153,7 @@ impl Trial {
         let Some(current) = &self.current else { return Ok(false) };
 
         run.progress.message("The trial broker failed; checking that the change is the cause");
-        Ok(matches!(job::boot(run, current)?, Verdict::Fails(_)))
+        Ok(matches!(job::boot(run, current)?, BootVerdict::Fails(_)))
     }
 
     fn rejection(&self, run: &Execution<'_>, revision: &Revision, reasons: &[String]) -> Failure {
@@ -200,10 +200,12 @@ impl Task for SettingsTrial {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let needs_new_version = match job::boot(run, &self.revision)? {
-            Verdict::Works { .. } => return Ok(()),
+            BootVerdict::Works { .. } => return Ok(()),
             // The settings only lose their way back if they're really the cause.
-            Verdict::Fails(_) => !matches!(job::boot(run, &self.current)?, Verdict::Fails(_)),
-            Verdict::NoMatchingNode(_) | Verdict::Unknown(_) => false,
+            BootVerdict::Fails(_) => {
+                !matches!(job::boot(run, &self.current)?, BootVerdict::Fails(_))
+            }
+            BootVerdict::NoMatchingNode(_) | BootVerdict::Unknown(_) => false,
         };
 
         let result = if needs_new_version {

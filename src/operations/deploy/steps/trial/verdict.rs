@@ -4,12 +4,14 @@ use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use serde_json::Value;
 
-use super::manifests::{LABEL, Revision};
-use super::{explain, job, skipped_files};
+use super::manifests::{LABEL, Revision, USERNAME};
+use super::{explain, skipped_files};
 use crate::engine::execution::Execution;
 use crate::engine::wait;
 use crate::kube::kubectl;
+use crate::kube::objects::placement::{self, Placement};
 use crate::kube::objects::pod::{Pod, StateDetails};
 use crate::kube::objects::{self, Event};
 use crate::live::logs::LogReader;
@@ -25,7 +27,7 @@ use crate::system::units::format_duration;
 /// Long enough for the kubelet to retry a pull, and for a memory peak during the boot to pass.
 const GRACE: Duration = Duration::from_secs(20);
 
-pub(super) enum Verdict {
+pub(super) enum BootVerdict {
     Works {
         pod: String,
     },
@@ -39,8 +41,8 @@ pub(super) enum Verdict {
 enum Observation {
     Starting,
     /// This becomes the verdict if it lasts.
-    Tentative(Verdict),
-    Final(Verdict),
+    Tentative(BootVerdict),
+    Final(BootVerdict),
 }
 
 pub(super) struct Watch<'a, 'run> {
@@ -54,9 +56,9 @@ pub(super) struct Watch<'a, 'run> {
 impl Watch<'_, '_> {
     /// # Errors
     /// Something other than the change got in the way.
-    pub(super) fn verdict(&self, limit: Duration) -> Result<Verdict> {
+    pub(super) fn verdict(&self, limit: Duration) -> Result<BootVerdict> {
         let mut verdict = None;
-        let mut suspicion: Option<(Discriminant<Verdict>, Stopwatch)> = None;
+        let mut suspicion: Option<(Discriminant<BootVerdict>, Stopwatch)> = None;
 
         wait::poll(self.run, limit, || {
             match self.observe()? {
@@ -73,7 +75,7 @@ impl Watch<'_, '_> {
         })?;
 
         let too_slow = format!("it didn't start within {}", format_duration(limit));
-        Ok(verdict.unwrap_or(Verdict::Unknown(too_slow)))
+        Ok(verdict.unwrap_or(BootVerdict::Unknown(too_slow)))
     }
 
     fn observe(&self) -> Result<Observation> {
@@ -93,17 +95,19 @@ impl Watch<'_, '_> {
         match pod.obstacle() {
             // With `pullPolicy: Never`, the image may only be on the brokers' own nodes.
             Some(PodState::ImagePullFailed(reason)) if !reason.contains("NeverPull") => {
-                return Ok(Observation::Tentative(Verdict::Fails(vec![reason])));
+                return Ok(Observation::Tentative(BootVerdict::Fails(vec![reason])));
             }
-            Some(PodState::Unschedulable(reason)) if matches_no_node(&reason) => {
+            Some(PodState::Unschedulable(reason)) if self.matches_no_node(&object, &reason) => {
                 // An autoscaler may be about to give an empty node pool its first node.
-                if wait::awaits_node(self.run, &pod)? {
+                if wait::awaits_node(self.run, &pod) {
                     return Ok(Observation::Starting);
                 }
-                return Ok(Observation::Tentative(Verdict::NoMatchingNode(reason)));
+                return Ok(Observation::Tentative(BootVerdict::NoMatchingNode(reason)));
             }
             Some(PodState::Unschedulable(reason)) => bail!("no node has room for it: {reason}"),
-            Some(other) => return Ok(Observation::Tentative(Verdict::Unknown(other.to_string()))),
+            Some(other) => {
+                return Ok(Observation::Tentative(BootVerdict::Unknown(other.to_string())));
+            }
             None => {}
         }
 
@@ -117,16 +121,25 @@ impl Watch<'_, '_> {
         Ok(Observation::Starting)
     }
 
+    /// The scheduler's message only counts if the user can't see the nodes.
+    fn matches_no_node(&self, pod: &Value, message: &str) -> bool {
+        let nodes = self.run.context.tools.api(&self.run.plan.target).list().visible();
+        match objects::read::<Placement>(&pod["spec"]) {
+            Ok(placement) if !nodes.is_empty() => !nodes.iter().any(|it| placement.allows(it)),
+            _ => placement::scheduler_rules_out_all(message),
+        }
+    }
+
     /// Only an event says that a quota or a policy has rejected a Job's pod.
     fn without_pod(&self) -> Result<Observation> {
         let query = kubectl::list_all(&self.run.plan.target, "events")
             .with_fields(&format!("involvedObject.uid={}", self.job_uid));
-        let events: Vec<Event> = objects::read_all(&self.run.read(&query).visible())?;
+        let events: Vec<Event> = self.run.read(&query).typed().visible();
 
         if let Some(event) = events.iter().find(|event| event.reason == "FailedCreate") {
             bail!("{}", event.message);
         }
-        Ok(Observation::Tentative(Verdict::Unknown("its Job has no pod".to_owned())))
+        Ok(Observation::Tentative(BootVerdict::Unknown("its Job has no pod".to_owned())))
     }
 
     fn log(&self, pod: &str) -> String {
@@ -140,7 +153,7 @@ impl Watch<'_, '_> {
         let status = match call.ask(&self.run.context.tools, &self.run.plan.target, pod)? {
             Ok(status) if status.running == Some(true) => status,
             Ok(_) => return Ok(Observation::Starting),
-            Err(reason) => return Ok(Observation::Tentative(Verdict::Unknown(reason))),
+            Err(reason) => return Ok(Observation::Tentative(BootVerdict::Unknown(reason))),
         };
 
         let mut problems = problems(&status, self.revision, is_ready);
@@ -148,14 +161,14 @@ impl Watch<'_, '_> {
         if problems.is_empty() {
             let missing = skipped_files::problems(self.run, self.revision, pod)?;
             let verdict = if missing.is_empty() {
-                Verdict::Works { pod: pod.to_owned() }
+                BootVerdict::Works { pod: pod.to_owned() }
             } else {
-                Verdict::Fails(missing)
+                BootVerdict::Fails(missing)
             };
             return Ok(Observation::Final(verdict));
         }
         problems.extend(events::most_informative(&self.log(pod)));
-        Ok(Observation::Tentative(Verdict::Fails(problems)))
+        Ok(Observation::Tentative(BootVerdict::Fails(problems)))
     }
 
     /// Erlang doesn't read the certificate until the first client connects.
@@ -165,7 +178,7 @@ impl Watch<'_, '_> {
             return Ok(None);
         }
 
-        let login = tls_login::log_in(job::USERNAME);
+        let login = tls_login::log_in(USERNAME);
         let command = login.on(&self.run.plan.target, pod);
         let reply = self.run.context.tools.run_with_secrets(&command, self.credentials)?;
         let Ok(TlsLogin::Failed(reason)) = login.read(&reply) else { return Ok(None) };
@@ -174,25 +187,6 @@ impl Watch<'_, '_> {
         let is_evidence = !reason.contains("password") && !reason.contains("timeout");
         Ok(is_evidence.then(|| format!("the TLS handshake failed: {reason}")))
     }
-}
-
-/// The scheduler gives each node's first objection, and checks labels and taints before capacity.
-/// So a node with any other objection may well match. It could be full, or a live broker's
-/// anti-affinity could keep the trial away.
-fn matches_no_node(reason: &str) -> bool {
-    // For example: "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) had …. preemption: …"
-    let list = reason.split_once("available: ").map_or(reason, |(_, list)| list);
-    let list = list.split_once(". ").map_or(list, |(list, _)| list);
-    let objections: Vec<&str> =
-        list.split(", ").filter(|it| it.starts_with(|c: char| c.is_ascii_digit())).collect();
-
-    let is_mismatch = |objection: &str| {
-        // Kubernetes puts its own taints on a node that is only unavailable for now.
-        let is_reserved =
-            objection.contains("taint") && !objection.contains("{node.kubernetes.io/");
-        is_reserved || objection.contains("Pod's node affinity")
-    };
-    !objections.is_empty() && objections.into_iter().all(is_mismatch)
 }
 
 fn require_undisturbed(pod: &Pod) -> Result<()> {
@@ -219,25 +213,25 @@ fn require_undisturbed(pod: &Pod) -> Result<()> {
     Ok(())
 }
 
-fn after_exit(end: &StateDetails, log: &str) -> Verdict {
+fn after_exit(end: &StateDetails, log: &str) -> BootVerdict {
     if end.reason == "OOMKilled" {
-        return Verdict::Fails(vec!["it exceeded its memory limit (OOMKilled)".to_owned()]);
+        return BootVerdict::Fails(vec!["it exceeded its memory limit (OOMKilled)".to_owned()]);
     }
 
     let reasons = explain::reasons(log);
     if !reasons.is_empty() {
-        return Verdict::Fails(reasons);
+        return BootVerdict::Fails(reasons);
     }
 
     // Other codes come from a signal or the container runtime.
     let exit = format!("it exited with code {}", end.exit_code);
     if !(1..128).contains(&end.exit_code) {
-        return Verdict::Unknown(exit);
+        return BootVerdict::Unknown(exit);
     }
 
     // Erlang and the image's entrypoint print their complaint first.
     let output = events::most_informative(log).or_else(|| events::all(log).into_iter().next());
-    Verdict::Fails(output.into_iter().chain([exit]).collect())
+    BootVerdict::Fails(output.into_iter().chain([exit]).collect())
 }
 
 /// What would keep a booted broker from serving its clients.
@@ -272,29 +266,4 @@ fn problems(status: &BrokerStatus, revision: &Revision, is_ready: bool) -> Vec<S
         problems.push("its memory alarm blocks publishers even without any messages".to_owned());
     }
     problems
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_placement_is_only_wrong_if_labels_or_taints_rule_out_every_node() {
-        for (objection, is_wrong) in [
-            ("node(s) had untolerated taint {node-role.kubernetes.io/control-plane: }", true),
-            ("node(s) had taint {pool: db}, that the pod didn't tolerate", true),
-            ("node(s) had untolerated taint {node.kubernetes.io/not-ready: }", false),
-            ("node(s) didn't satisfy existing pods anti-affinity rules", false),
-            ("node(s) didn't have free ports for the requested pod ports", false),
-            ("node(s) were unschedulable", false),
-            ("Insufficient memory", false),
-        ] {
-            let reason = format!(
-                "0/3 nodes are available: 2 node(s) didn't match Pod's node affinity/selector, \
-                 1 {objection}. preemption: 0/3 nodes are available: 1 No preemption victims \
-                 found for incoming pod, 2 Preemption is not helpful for scheduling."
-            );
-            assert_eq!(matches_no_node(&reason), is_wrong, "{objection}");
-        }
-    }
 }

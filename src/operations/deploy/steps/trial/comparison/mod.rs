@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 use serde_json::Value;
 
 use super::manifests::Revision;
-use super::verdict::Verdict;
+use super::verdict::BootVerdict;
 use super::{explain, job, rejection};
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
@@ -87,11 +87,11 @@ impl Comparison {
         })?;
 
         let reasons = match verdict {
-            Verdict::Works { .. } => return Ok(answer),
-            Verdict::Unknown(reason) => return Ok(Err(reason)),
-            Verdict::Fails(reasons) => reasons,
+            BootVerdict::Works { .. } => return Ok(answer),
+            BootVerdict::Unknown(reason) => return Ok(Err(reason)),
+            BootVerdict::Fails(reasons) => reasons,
             // Even if the rules are the same as before, no broker would return from the full stop.
-            Verdict::NoMatchingNode(reason) => {
+            BootVerdict::NoMatchingNode(reason) => {
                 vec![format!("no node matches its scheduling rules: {reason}")]
             }
         };

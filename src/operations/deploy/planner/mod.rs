@@ -1,16 +1,19 @@
-//! Plans an install or upgrade. See `install` for the order of the steps.
+//! Plans an install or upgrade. It reads nothing. See `install` for the order of the steps.
 
 use std::sync::Arc;
 
 use anyhow::Result;
 
+use super::facts::DeployFacts;
 use super::phases::{DeployPlan, Phases};
 use super::release_change::{ReleaseChange, Transition};
 use super::request::{ChangeRequest, DeployCommand};
 use super::settings_first::SettingsFirst;
+use super::steps::definitions::PendingDefinitions;
+use super::steps::read_back::Omissions;
 use super::steps::scale::{self, ScaleInput};
 use super::steps::{
-    default_queue_type, definitions, distribution, headless_service, protection, read_back,
+    default_queue_type, definitions, distribution, export, headless_service, protection, read_back,
     reconfigure, record_profile, recreate_statefulset, replaced_secrets, secret_values,
     store_credentials, trial, upgrade, users,
 };
@@ -28,78 +31,66 @@ use crate::helm::manifest_diff::{ChangeKind, ManifestDiff};
 use crate::live::journal::{DeployOptions, SavedData, history};
 use crate::live::preview::render;
 use crate::live::state::BrokerSet;
+use crate::operations::backup::schedule;
 use crate::operations::brokers::login::log_in_and_prefetch;
 use crate::operations::brokers::rollout::Rollout;
 use crate::operations::brokers::{guards, ordered_start, start, stuck_pods};
 use crate::operations::credentials::{certificate, store};
 use crate::operations::definitions::kept_passwords;
-use crate::operations::definitions::prune::Pruning;
 use crate::operations::profile_file::about;
 use crate::operations::{expose, pending_release};
 use crate::profile::helm::overrides;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
+use crate::system::timestamp::Timestamp;
 use crate::text::plurals;
 use crate::text::{Style, Text, mqctl, text};
 
-/// The parts of a deploy that need extra cluster reads, and so are planned in advance.
-#[derive(Default)]
-pub struct Additions<'a> {
-    pub(super) scaling: Option<ScaleInput<'a>>,
-    pub(super) pruning: Pruning,
-    /// Imports the definitions if they couldn't be compared in advance.
-    pub(super) late_import: Option<Step>,
-    pub(super) omissions: read_back::Omissions,
-    /// The users whose password differs from the definitions file, and stays as it is.
-    pub(super) kept_passwords: Vec<String>,
-    /// Leaves the external Service as it is, whatever the profile says.
-    pub(super) skips_exposure: bool,
-    pub(super) chart_secret: Option<Step>,
-    /// Issues a new certificate.
-    pub(super) certificate: Option<Step>,
-    /// Whether a broker is currently rejecting TLS logins.
-    pub(super) fails_tls_login: bool,
-    /// Updates the applications' Secrets.
-    pub(super) bindings: Vec<Step>,
-    /// Updates the `CronJob` for backups.
-    pub(super) schedule: Vec<Step>,
-    pub(super) warnings: Vec<Text>,
-}
+#[cfg(test)]
+mod tests;
 
 /// Plans an install or upgrade. After an interruption, the next run plans what's left.
 ///
 /// # Errors
 /// A precondition fails. For example, the StorageClass doesn't exist, the release uses a different
 /// chart, or someone else owns the external Service.
-pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<DeployPlan> {
-    let ChangeRequest { release, state, .. } = *change.request;
-    let Additions {
-        scaling,
-        pruning,
-        late_import,
-        mut omissions,
-        kept_passwords,
-        skips_exposure,
-        chart_secret,
-        mut certificate,
-        fails_tls_login,
-        bindings,
-        schedule,
-        warnings,
-    } = additions;
+pub fn plan(request: &ChangeRequest<'_>, facts: &DeployFacts<'_>) -> Result<DeployPlan> {
+    let change = &facts.change(request);
     preconditions::check_all(change)?;
-    if change.awaits_chart() {
-        return Ok(before_chart(change, certificate, warnings));
+
+    let DeployPlan { mut outline, mut phases } =
+        if change.awaits_chart() { before_chart(change, facts) } else { install(change, facts)? };
+
+    phases.add_caveats(facts.caveats.clone());
+    if phases.impact().is_destructive() && phases.backup.is_none() {
+        phases.backup = Some(export::step(request));
     }
 
+    outline.warnings.extend(facts.fallout.warning.clone());
+    outline.warnings.extend(missing_dry_run(change));
+    outline.warnings.extend(facts.warnings.iter().cloned());
+    for permission in &facts.denied {
+        if !outline.denied.contains(permission) {
+            outline.denied.push(permission.clone());
+        }
+    }
+    Ok(DeployPlan { outline, phases })
+}
+
+fn install(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Result<DeployPlan> {
+    let ChangeRequest { release, state, .. } = *change.request;
+    let DeployFacts { scaling, certificate, .. } = facts;
+    let PendingDefinitions { pruning, late_import, kept_passwords, .. } = &facts.definitions;
+
     // The Secrets and the Helm release.
-    let runs_helm = !change.opt_ins.without_chart && !is_unchanged(change);
+    let runs_helm = runs_helm(change);
     let settings_first = SettingsFirst::of(change, certificate.is_some());
     let transition = Transition { follows_settings: settings_first.is_some(), ..change.transition };
     let change = &ReleaseChange { transition, ..*change };
     let rollout = rollout::plan(change, runs_helm);
     let mut phases = change_release(change, runs_helm, rollout.as_ref())?;
-    phases.prepare.extend(chart_secret);
+    phases.helm = phases.helm.map(|step| facts.fallout.declare(step, state));
+    phases.prepare.extend(facts.chart_secret.clone());
     if !change.transition.is_full_stop {
         phases.boot.extend(start::withdraw_announcement(state));
     }
@@ -114,7 +105,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
 
     // The Service is created before the wait, so that the load balancer gets its address while the
     // brokers boot.
-    let expose_input = change.expose_input().filter(|_| !skips_exposure);
+    let expose_input = change.expose_input().filter(|_| facts.postponed_exposure.is_none());
     phases.boot.extend(expose_input.as_ref().and_then(expose::planner::apply));
     if must_boot {
         phases.boot.extend(start_ordered_peers(change));
@@ -131,10 +122,10 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     phases.import = change
         .import
         .map(|import| definitions::import_step(change, import, prunes))
-        .or(late_import);
+        .or_else(|| late_import.clone());
     phases.configure.extend(scale::add_members(change, scaling.as_ref()));
     phases.configure.extend(users::write(change)?);
-    phases.configure.extend(bindings);
+    phases.configure.extend(facts.bindings.iter().cloned());
     phases.configure.extend(users::delete(change));
 
     // Steps that have to wait until all brokers are running the new revision.
@@ -142,31 +133,35 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     phases.configure.extend(upgrade::enable_feature_flags(change, !phases.is_empty()));
     phases.configure.extend(recreate_statefulset::enlarge_older_claims(change));
     phases.configure.extend(expose_input.as_ref().and_then(expose::planner::reach));
-    phases.configure.extend(pruning.deletion);
-    phases.configure.extend(schedule);
+    phases.configure.extend(pruning.deletion.clone());
+    phases.configure.extend(schedule::apply(release, state, &facts.preview.objects));
     phases.configure.extend(record_profile::switch(release, state));
 
     // Steps that go before all of the above. The profile is recorded early, because the run after
     // an interruption may have nothing left to change.
-    let mut first = scaling.as_ref().map_or(Ok(Vec::new()), ScaleInput::remove_brokers)?;
+    let removal = scaling.as_ref().map_or(Ok(Vec::new()), ScaleInput::remove_brokers)?;
+    let mut record = Vec::new();
     if phases.impact() > Impact::ReadOnly || certificate.is_some() {
-        first.extend(record_profile::update(release, state));
+        record.extend(record_profile::update(release, state));
     }
     if runs_helm {
         phases.trial.extend(trial::step(change, certificate.is_some()));
     }
-    if let Some(settings) = settings_first {
-        phases.trial.extend(settings.trial);
-        first.splice(0..0, certificate.take().into_iter().chain(settings.steps));
-        way_back = Some(settings.way_back);
-    }
-    first.extend(certificate);
-    phases.prepare = [first, phases.prepare].concat();
+    let issue = Vec::from_iter(certificate.clone());
+    phases.prepare = match settings_first {
+        // The settings may need the certificate.
+        Some(settings) => {
+            phases.trial.extend(settings.trial);
+            way_back = Some(settings.way_back);
+            [issue, settings.steps, removal, record, phases.prepare].concat()
+        }
+        None => [removal, record, issue, phases.prepare].concat(),
+    };
 
     // One backup is enough. The scale-down backup wins, because the final output refers to its
     // file. The one before a restart comes last, because it may be skipped.
     let scaling_backup = scaling.as_ref().and_then(ScaleInput::backup_step);
-    phases.backup = scaling_backup.or(pruning.backup).or(phases.backup);
+    phases.backup = scaling_backup.or_else(|| pruning.backup.clone()).or(phases.backup);
 
     // The final checks. A plan with nothing else to do gets one only if it would fail now, so that
     // a second run doesn't hide the failure of the first.
@@ -174,25 +169,27 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
         phases.log_in = Some(log_in_and_prefetch(release, Some(read_back::query(release))));
     }
     if let Some(secret) = release.profile.tls_secret()
-        && (!phases.is_empty() || fails_tls_login)
+        && (!phases.is_empty() || facts.fails_tls_login)
     {
         let pods = release.names.pods.clone();
         phases.configure.push(certificate::planner::log_in(&release.profile, secret, pods));
     }
     if !phases.is_empty() || change.drift.iter().any(Difference::fails_upgrade) {
-        omissions.conflicts.extend(kept_passwords::describe(&kept_passwords));
-        phases.compare = Some(read_back::step(change, omissions));
+        let mut conflicts = facts.definitions.conflicts.clone();
+        conflicts.extend(kept_passwords::describe(kept_passwords));
+        let skipped = Vec::from_iter(facts.binding_problem.clone());
+        phases.compare = Some(read_back::step(change, Omissions { skipped, conflicts }));
     }
     if !change.finishes_step_first {
-        phases.configure.extend(kept_passwords::step(kept_passwords));
+        phases.configure.extend(kept_passwords::step(kept_passwords.clone()));
     }
 
-    let mut outline = Plan { notes: notes::notes(change, runs_helm), ..outline(change, warnings) };
+    let mut outline = Plan { notes: notes::notes(change, runs_helm), ..outline(change, facts) };
     if runs_helm && headless_service::publish(change).is_some() {
         outline.notes.forecast.retain(|risk| risk.code != ErrorCode::Dns);
     }
     outline.notes.compatibility = change.compatibility.cloned();
-    if let Some(scaling) = &scaling {
+    if let Some(scaling) = scaling {
         scaling.describe(&mut outline);
     }
     if must_boot && let Some(way_back) = way_back {
@@ -203,14 +200,15 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
 }
 
 /// Plans what must exist before another tool deploys the chart.
-fn before_chart(
-    change: &ReleaseChange<'_>,
-    certificate: Option<Step>,
-    warnings: Vec<Text>,
-) -> DeployPlan {
+fn before_chart(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> DeployPlan {
     let phases = Phases {
         create_secret: store_credentials::create_secret(change),
-        prepare: certificate.into_iter().chain(store_credentials::store(change)).collect(),
+        prepare: facts
+            .certificate
+            .iter()
+            .cloned()
+            .chain(store_credentials::store(change))
+            .collect(),
         ..Phases::default()
     };
 
@@ -225,12 +223,12 @@ fn before_chart(
             text!["Stored the Secrets. Now deploy the chart with the output of: ", export],
             text!["Then run this again: ", install],
         ],
-        ..outline(change, warnings)
+        ..outline(change, facts)
     };
     DeployPlan { outline, phases }
 }
 
-fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
+fn outline(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Plan {
     let ChangeRequest { release, state, .. } = *change.request;
     let brokers = plurals::count(release.profile.replicas, "broker");
     let revision = match state.release.get() {
@@ -257,7 +255,7 @@ fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
     Plan {
         summary,
         changes: change.preview().map_or_else(Vec::new, |preview| preview.changes.objects.clone()),
-        warnings: [warnings(change), more_warnings].concat(),
+        warnings: [warnings(change), feature_warnings(change, facts)].concat(),
         no_change_message: format!("nothing to change ({revision}{brokers} ready)").into(),
         next_steps: if has_new_address {
             how_to_connect(change)
@@ -313,6 +311,38 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
         );
     }
     warnings
+}
+
+/// Warnings about the certificate, the bindings, the definitions and the external Service.
+fn feature_warnings(request: &ChangeRequest<'_>, facts: &DeployFacts<'_>) -> Vec<Text> {
+    let mut warnings = Vec::new();
+    if facts.certificate.is_none() {
+        let now = Timestamp(request.now.as_second());
+        warnings = certificate::planner::warnings(&request.release.profile, request.state, now);
+    }
+    if let Some(problem) = &facts.binding_problem {
+        warnings.push(format!("{problem}; all bindings will be left unchanged").into());
+    }
+
+    let definitions = &facts.definitions;
+    warnings.extend(definitions.warnings.iter().map(Text::from));
+    warnings.extend(definitions.pruning.warnings.iter().map(Text::from));
+    warnings.extend(facts.postponed_exposure.clone());
+    warnings
+}
+
+/// A warning if Helm will apply objects that the API server hasn't seen.
+fn missing_dry_run(change: &ReleaseChange<'_>) -> Option<Text> {
+    if !runs_helm(change) || change.preview().is_some() {
+        return None;
+    }
+
+    let reason = match change.next.unreadable {
+        Some(_) => "mqctl can't read the manifest",
+        None if change.state.release.is_present() => "Helm can't preview a pending release",
+        None => return None,
+    };
+    Some(format!("the API server didn't check the chart's objects: {reason}").into())
 }
 
 fn how_to_connect(change: &ReleaseChange<'_>) -> Vec<Text> {
@@ -406,9 +436,11 @@ fn accept_hotfix(change: &ReleaseChange<'_>, runs_helm: bool) -> Option<Step> {
     Some(step.record(&change.release.target, move |journal| journal.own_revision = Some(latest)))
 }
 
-/// Whether Helm has nothing to change.
-pub(super) fn is_unchanged(change: &ReleaseChange<'_>) -> bool {
-    is_profile_deployed(change) && change.preview().is_some_and(|it| it.foreign.is_empty())
+/// Whether Helm has anything to change, and it's up to mqctl to run it.
+pub(super) fn runs_helm(change: &ReleaseChange<'_>) -> bool {
+    let is_unchanged =
+        is_profile_deployed(change) && change.preview().is_some_and(|it| it.foreign.is_empty());
+    !change.opt_ins.without_chart && !is_unchanged
 }
 
 /// Whether Helm has deployed what the profile renders, an upgrade wouldn't fix any drift, and

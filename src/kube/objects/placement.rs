@@ -1,0 +1,229 @@
+//! Whether a pod's labels and tolerations let it run on a node, however much room that has.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use super::{Kind, Metadata, Resource};
+
+/// The prefixes of taints on a node that is only unavailable for now.
+const PASSING_TAINTS: [&str; 4] = [
+    "node.kubernetes.io/",
+    "node.cloudprovider.kubernetes.io/",
+    "karpenter.sh/",
+    "ToBeDeletedByClusterAutoscaler",
+];
+
+/// The part of a pod's spec that chooses nodes.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Placement {
+    node_selector: BTreeMap<String, String>,
+    affinity: Affinity,
+    tolerations: Vec<Toleration>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Affinity {
+    node_affinity: NodeAffinity,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NodeAffinity {
+    #[serde(rename = "requiredDuringSchedulingIgnoredDuringExecution")]
+    required: Terms,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Terms {
+    node_selector_terms: Vec<Term>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Term {
+    match_expressions: Vec<Expression>,
+    /// The only field is the node's name.
+    match_fields: Vec<Expression>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Expression {
+    key: String,
+    operator: String,
+    values: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Toleration {
+    key: String,
+    operator: String,
+    value: String,
+    effect: String,
+}
+
+/// The part of a Node that chooses pods.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Candidate {
+    metadata: Metadata,
+    spec: Taints,
+}
+
+impl Resource for Candidate {
+    const KIND: Kind = Kind::Node;
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Taints {
+    taints: Vec<Taint>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Taint {
+    key: String,
+    value: String,
+    effect: String,
+}
+
+impl Placement {
+    /// Errs on the side of yes.
+    pub(crate) fn allows(&self, node: &Candidate) -> bool {
+        let metadata = &node.metadata;
+        let has_labels =
+            self.node_selector.iter().all(|(key, value)| metadata.label(key) == Some(value));
+
+        let terms = &self.affinity.node_affinity.required.node_selector_terms;
+        let has_affinity = terms.is_empty() || terms.iter().any(|term| term.is_met_by(metadata));
+
+        let mut reservations = node.spec.taints.iter().filter(|taint| taint.is_reservation());
+        has_labels
+            && has_affinity
+            && reservations.all(|taint| self.tolerations.iter().any(|it| it.covers(taint)))
+    }
+}
+
+impl Term {
+    fn is_met_by(&self, node: &Metadata) -> bool {
+        self.match_expressions.iter().all(|it| it.accepts(node.label(&it.key)))
+            && self.match_fields.iter().all(|it| it.accepts(Some(&node.name)))
+    }
+}
+
+impl Expression {
+    fn accepts(&self, value: Option<&str>) -> bool {
+        let is_listed = self.values.iter().any(|it| Some(it.as_str()) == value);
+        match self.operator.as_str() {
+            "In" => is_listed,
+            "NotIn" => !is_listed,
+            "DoesNotExist" => value.is_none(),
+            _ => value.is_some(),
+        }
+    }
+}
+
+impl Taint {
+    fn is_reservation(&self) -> bool {
+        self.effect != "PreferNoSchedule" && !is_passing(&self.key)
+    }
+}
+
+impl Toleration {
+    fn covers(&self, taint: &Taint) -> bool {
+        let needs_same_value = matches!(self.operator.as_str(), "" | "Equal");
+        (self.key.is_empty() || self.key == taint.key)
+            && (self.effect.is_empty() || self.effect == taint.effect)
+            && (!needs_same_value || self.value == taint.value)
+    }
+}
+
+fn is_passing(taint: &str) -> bool {
+    PASSING_TAINTS.iter().any(|prefix| taint.starts_with(prefix))
+}
+
+/// Whether the scheduler's message proves that [`Placement::allows`] holds for no node. It gives each
+/// node's first objection, and checks labels and taints before anything else. Newer versions don't
+/// name the taint, which may then be a passing one.
+pub(crate) fn scheduler_rules_out_all(message: &str) -> bool {
+    // For example: "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) had …. preemption: …"
+    let list = message.split_once("available: ").map_or(message, |(_, list)| list);
+    let list = list.split_once(". ").map_or(list, |(list, _)| list);
+    let objections: Vec<&str> =
+        list.split(", ").filter(|it| it.starts_with(|c: char| c.is_ascii_digit())).collect();
+
+    let is_mismatch = |objection: &str| match objection.split_once("taint {") {
+        Some((_, taint)) => !is_passing(taint),
+        None => objection.contains("Pod's node affinity"),
+    };
+    !objections.is_empty() && objections.into_iter().all(is_mismatch)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn allows(pod: Value, taint: &str) -> bool {
+        let node = json!({
+            "metadata": {"name": "a", "labels": {"pool": "mq"}},
+            "spec": {"taints": [{"key": taint, "value": "db", "effect": "NoSchedule"}]},
+        });
+        let placement: Placement = serde_json::from_value(pod).unwrap();
+        placement.allows(&serde_json::from_value(node).unwrap())
+    }
+
+    #[test]
+    fn only_a_lasting_taint_needs_a_toleration() {
+        let tolerating = |value| json!({"tolerations": [{"key": "reserved", "value": value}]});
+
+        assert!(allows(json!({}), "node.kubernetes.io/not-ready"));
+        assert!(allows(tolerating("db"), "reserved"));
+        assert!(!allows(tolerating("web"), "reserved"));
+    }
+
+    #[test]
+    fn the_selector_and_the_affinity_must_match() {
+        for (pool, is_allowed) in [("mq", true), ("web", false)] {
+            let term =
+                json!({"matchExpressions": [{"key": "pool", "operator": "In", "values": [pool]}]});
+            let required = json!({"nodeSelectorTerms": [term]});
+            let affinity = json!({"requiredDuringSchedulingIgnoredDuringExecution": required});
+
+            for pod in [
+                json!({"nodeSelector": {"pool": pool}}),
+                json!({"affinity": {"nodeAffinity": affinity}}),
+            ] {
+                assert_eq!(allows(pod, "node.kubernetes.io/not-ready"), is_allowed);
+            }
+        }
+    }
+
+    #[test]
+    fn the_scheduler_only_proves_a_mismatch_of_labels_or_of_a_named_taint() {
+        for (objection, is_proof) in [
+            ("node(s) had untolerated taint {node-role.kubernetes.io/control-plane: }", true),
+            ("node(s) had taint {pool: db}, that the pod didn't tolerate", true),
+            ("node(s) had untolerated taint {node.kubernetes.io/not-ready: }", false),
+            ("node(s) had untolerated taint(s)", false),
+            ("node(s) didn't satisfy existing pods anti-affinity rules", false),
+            ("node(s) didn't have free ports for the requested pod ports", false),
+            ("node(s) were unschedulable", false),
+            ("Insufficient memory", false),
+        ] {
+            let message = format!(
+                "0/3 nodes are available: 2 node(s) didn't match Pod's node affinity/selector, \
+                 1 {objection}. preemption: 0/3 nodes are available: 1 No preemption victims \
+                 found for incoming pod, 2 Preemption is not helpful for scheduling."
+            );
+            assert_eq!(scheduler_rules_out_all(&message), is_proof, "{objection}");
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Manifests that are hard or impossible to read, and changes without a dry run.
+
+use super::refused;
+use crate::fixtures::commands::UPGRADE;
+use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
+use crate::harness::objects;
+use crate::harness::world::World;
+
+const CONFIRMED: [&str; 4] = ["upgrade", "prodmq", "--confirm", "prodmq"];
+const INVALID: &str = "---\na: b: c\n";
+
+/// The brokers would look for their data in another directory.
+fn with_moved_data() -> String {
+    DEPLOYED_MANIFEST.replace("/var/lib/rabbitmq", "/data")
+}
+
+fn assert_needs_name(world: &World, reason: &str) {
+    let run = world.run(&UPGRADE);
+    let stderr = refused(&run, 64);
+    assert!(stderr.contains("didn't check that the brokers will find their data"), "{run}");
+    assert!(stderr.contains(reason), "{run}");
+
+    let run = world.run(&CONFIRMED);
+    assert!(run.changing_verbs().contains(&"upgrade"), "{run}");
+}
+
+#[test]
+fn a_custom_tag_hides_no_later_object() {
+    let tagged = "---\nkind: ConfigMap\nmetadata: {name: extra}\ndata: {a: !custom b}\n";
+    let run = with_next_manifest(&format!("{tagged}{}", with_moved_data())).run(&CONFIRMED);
+    assert!(refused(&run, 78).contains("would start empty"), "{run}");
+}
+
+#[test]
+fn no_is_a_boolean() {
+    let next = with_moved_data().replace("containers:", "hostNetwork: no\n      containers:");
+    let run = with_next_manifest(&next).run(&CONFIRMED);
+    assert!(refused(&run, 78).contains("would start empty"), "{run}");
+}
+
+#[test]
+fn a_list_of_labels_needs_the_release_name() {
+    let listed = "---\nkind: ConfigMap\nmetadata: {name: extra, labels: [a]}\n";
+    let world = with_next_manifest(&format!("{DEPLOYED_MANIFEST}{listed}"));
+    assert_needs_name(&world, "`metadata.labels` of `ConfigMap/extra` isn't a mapping");
+}
+
+#[test]
+fn an_unreadable_next_revision_needs_the_release_name() {
+    let world = with_next_manifest(&format!("{INVALID}{DEPLOYED_MANIFEST}"));
+    assert_needs_name(&world, "isn't valid YAML");
+}
+
+#[test]
+fn an_unreadable_deployed_revision_needs_the_release_name() {
+    let world = wanting_more_memory();
+    world.write("cluster/manifest", &format!("{INVALID}{DEPLOYED_MANIFEST}"));
+    assert_needs_name(&world, "isn't valid YAML");
+}
+
+#[test]
+fn a_plan_without_a_preview_says_that_there_was_no_dry_run() {
+    let world = wanting_more_memory();
+    world.write("cluster/template", DEPLOYED_MANIFEST);
+    world.object("release", &objects::release("pending-upgrade", "2"));
+
+    let run = world.run(&["plan", "prodmq"]);
+    assert!(run.output().contains("the API server didn't check the chart's objects"), "{run}");
+}
