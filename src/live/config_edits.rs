@@ -24,10 +24,10 @@ pub(crate) struct ConfigEdits {
 /// edits or they can't be read, since nothing is concluded from their absence.
 pub(crate) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Option<ConfigEdits> {
     let mounts = state.pod_spec()?.config_map_uses();
-    let used: BTreeSet<_> = mounts.iter().map(|it| it.secret.clone()).collect();
+    let used: BTreeSet<_> = mounts.iter().map(|it| it.secret).collect();
     let latest = state.release.get()?;
 
-    let mut maps = tools.api(target).get_all::<ConfigMap>(&Vec::from_iter(used)).visible();
+    let mut maps = tools.api(target).get_all::<ConfigMap>(used).visible();
     maps.retain(|map| map.metadata.annotation("meta.helm.sh/release-name").is_some());
     if maps.is_empty() {
         return None;

@@ -25,9 +25,11 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
 
         ["apply", ..] if call.is_dry_run() => {
             let kind = call.input()["kind"].as_str()?.to_owned();
-            cluster.text(&format!("dry-run.{kind}")).map(Reply::failure).unwrap_or_default()
+            let is_forced = call.has("--force-conflicts=true");
+            let error = cluster.text(&format!("dry-run.{kind}"));
+            let error = error.filter(|error| !(is_forced && error.contains("Apply failed with ")));
+            error.map(Reply::failure).unwrap_or_default()
         }
-        ["replace", ..] if call.is_dry_run() && call.has("json") => Reply::success(&call.stdin),
         _ if call.is_dry_run() => Reply::default(),
 
         ["patch", "lease", name, ..] => either(lease::renew(cluster, name, call)),

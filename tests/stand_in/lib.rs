@@ -43,6 +43,7 @@ mod kubectl;
 mod lease;
 mod logs;
 mod proxy;
+pub mod status;
 mod trial;
 
 use std::fs;

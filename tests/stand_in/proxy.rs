@@ -1,6 +1,7 @@
 //! `kubectl proxy`. Each request becomes the [`Call`] that kubectl would need for the same thing,
 //! so that one kind of rule covers both.
 
+use std::cell::RefCell;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
@@ -9,7 +10,7 @@ use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::{Call, Reply};
+use crate::{Call, Reply, status};
 
 /// The kinds that mqctl has to look up, by API group.
 const DISCOVERABLE: [(&str, &str); 8] = [
@@ -51,10 +52,13 @@ fn serve_one(world: &Path, started_as: &Call, mut client: &UnixStream) -> Option
     let mut words = head[0].split(' ');
     let (method, url) = (words.next()?, words.next()?);
     let (path, query) = url.split_once('?').unwrap_or((url, ""));
-    let (status, body) = Request { world, started_as, method, path, query, body }.answer();
+    let headers = RefCell::<String>::default();
+    let (status, body) =
+        Request { world, started_as, method, path, query, body, headers: &headers }.answer();
 
     let date = Cluster::of(world).text("date").map(|date| format!("Date: {date}\r\n"));
-    let response = format!("HTTP/1.0 {status} -\r\n{}\r\n{body}", date.unwrap_or_default());
+    let headers = headers.take() + &date.unwrap_or_default();
+    let response = format!("HTTP/1.0 {status} -\r\n{headers}\r\n{body}");
     client.write_all(response.as_bytes()).ok()
 }
 
@@ -65,6 +69,8 @@ struct Request<'a> {
     path: &'a str,
     query: &'a str,
     body: String,
+    /// The response's header lines.
+    headers: &'a RefCell<String>,
 }
 
 impl Request<'_> {
@@ -126,7 +132,9 @@ impl Request<'_> {
                 self.call(namespace, &["delete", "--raw", self.path, "--filename", "-"])?;
                 Ok("{}".to_owned())
             }
-            _ if self.method != "GET" => self.submit(namespace, path),
+            _ if self.method != "GET" => {
+                self.write(namespace, &custom_kind.unwrap_or(singular(path[0])), path.get(1))
+            }
             [plural] => self.list(namespace, custom_kind.as_deref().unwrap_or(plural)),
             [plural, name] => self.get(namespace, &custom_kind.unwrap_or(singular(plural)), name),
             ["pods", pod, "log"] => self.log(namespace, pod),
@@ -134,28 +142,46 @@ impl Request<'_> {
         }
     }
 
-    fn submit(&self, namespace: Option<&str>, path: &[&str]) -> Result<String, Response> {
-        let command = match (self.method, self.parameter("force")) {
-            ("POST", _) => "create --validate=false --filename - --output json".to_owned(),
-            ("PUT", _) => "replace --validate=false --filename - --output json".to_owned(),
-            (_, Some(force)) => {
-                assert_eq!(self.parameter("dryRun").as_deref(), Some("All"));
-                format!(
-                    "apply --server-side --dry-run=server --force-conflicts={force} --field-manager helm --filename -"
-                )
+    fn write(
+        &self,
+        namespace: Option<&str>,
+        kind: &str,
+        name: Option<&&str>,
+    ) -> Result<String, Response> {
+        let name = name.copied().unwrap_or_default();
+        let is_dry_run = self.parameter("dryRun").as_deref() == Some("All");
+        let force = self.parameter("force").map(|force| format!("--force-conflicts={force}"));
+
+        let words = match (self.method, is_dry_run, &force) {
+            ("POST", false, _) => {
+                vec!["create", "--validate=false", "--filename", "-", "--output", "json"]
             }
-            (_, None) => {
-                format!(
-                    "patch {} {} --type merge --patch-file /dev/stdin",
-                    singular(path[0]),
-                    path[1]
-                )
+            ("POST", true, _) => {
+                vec!["create", "--dry-run=server", "--validate=false", "--filename", "-"]
             }
+            ("PUT", false, _) => {
+                vec!["replace", "--validate=false", "--filename", "-", "--output", "json"]
+            }
+            ("PUT", true, _) => vec!["replace", "--dry-run=server", "--filename", "-"],
+            (_, true, Some(force)) => {
+                let rest = ["--field-manager", "helm", "--filename", "-"];
+                [["apply", "--server-side", "--dry-run=server", force], rest].concat()
+            }
+            (_, true, None) => vec!["patch", kind, name, "--patch", &self.body, "--dry-run=server"],
+            _ if kind == "lease" => {
+                vec!["patch", kind, name, "--type", "json", "--patch", &self.body]
+            }
+            _ => vec!["patch", kind, name, "--type", "merge", "--patch-file", "/dev/stdin"],
         };
+        let output = self.call(namespace, &words)?;
 
         // The API server responds with the object even where kubectl doesn't print it.
-        let output = self.call(namespace, &command.split(' ').collect::<Vec<_>>())?;
-        Ok(if self.method == "PATCH" { self.body.clone() } else { output })
+        Ok(match self.method {
+            _ if !output.is_empty() => output,
+            "PATCH" if force.is_none() => json!({"metadata": {"name": name}}).to_string(),
+            _ if is_dry_run => self.body.clone(),
+            _ => output,
+        })
     }
 
     fn get(&self, namespace: Option<&str>, kind: &str, name: &str) -> Result<String, Response> {
@@ -233,31 +259,46 @@ impl Request<'_> {
             stdin: self.body.clone(),
             is_request: true,
         };
-        match crate::handle(self.world, &call) {
-            Reply { code: 0, stdout, .. } => Ok(stdout),
-            Reply { stderr, .. } => Err(response_for(stderr.trim())),
+        let Reply { code, stdout, stderr } = crate::handle(self.world, &call);
+
+        let mut headers = self.headers.borrow_mut();
+        let mut error = String::new();
+        for line in stderr.lines() {
+            match line.strip_prefix("Warning: ") {
+                Some(warning) => *headers += &format!("Warning: 299 - {}\r\n", json!(warning)),
+                None => error += &format!("{line}\n"),
+            }
         }
+        if code == 0 {
+            return Ok(stdout);
+        }
+
+        let (code, body) = response_for(error.trim());
+        let status: Value = body.parse().unwrap_or_default();
+        if let Some(seconds) = status["details"]["retryAfterSeconds"].as_u64() {
+            *headers += &format!("Retry-After: {seconds}\r\n");
+        }
+        Err((code, body))
     }
 }
 
 /// The response that makes kubectl print this error.
 fn response_for(error: &str) -> Response {
-    let has = |words: &[&str]| words.iter().any(|word| error.to_lowercase().contains(word));
-    if has(&["doesn't have a resource type"]) {
+    if error.contains("doesn't have a resource type") {
         return unknown_path();
     }
-    if has(&["unable to connect", "was refused", "connection reset"]) {
+
+    // The proxy reports a broken connection itself, as plain text.
+    let lowercase = error.to_lowercase();
+    if ["unable to connect", "was refused", "connection reset"]
+        .iter()
+        .any(|it| lowercase.contains(it))
+    {
         return (500, error.trim_start_matches("Unable to connect to the server: ").to_owned());
     }
 
-    let codes =
-        [("forbidden", 403), ("unauthorized", 401), ("(notfound)", 404), ("etcdserver", 500)];
-    let code = codes.iter().find(|(word, _)| has(&[word])).map_or(400, |(_, code)| *code);
-    let message = match error.split_once(": ") {
-        Some((prefix, message)) if prefix.to_lowercase().starts_with("error") => message,
-        _ => error,
-    };
-    (code, json!({"kind": "Status", "message": message, "details": {"name": "it"}}).to_string())
+    let status = status::from_printed(error);
+    (status["code"].as_u64().unwrap().try_into().unwrap(), status.to_string())
 }
 
 fn not_found(name: &str) -> Response {

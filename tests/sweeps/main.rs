@@ -19,6 +19,7 @@
 mod calls;
 mod commands;
 mod connection;
+mod dry_runs;
 mod failed_reads;
 mod hazards;
 mod interruptions;

@@ -73,7 +73,8 @@ pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
         .map_err(|error| with_ways_forward(error, &release.profile))?;
 
     let deployed = &*old.objects;
-    preconditions::require_fit(context, &Switch { live: &live, new, deployed, next })?;
+    let warnings =
+        preconditions::require_fit(context, &Switch { live: &live, new, deployed, next })?;
     if is_resumed {
         // The user has already agreed to the rest.
         omissions = since_interruption(&live, &record, text);
@@ -103,6 +104,7 @@ pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
         write_profile: switch_draft::put_in_place(&release.profile, text)?,
     };
     let mut plan = planner::plan(context, &input)?;
+    plan.warnings.extend(warnings);
     plan.warnings.extend(super::well_known_password(&release.profile, &secrets));
 
     if is_edited {

@@ -166,6 +166,6 @@ impl Renderer<'_> {
         template.args.extend(flags.iter().map(|&flag| flag.to_owned()));
 
         let reply = read(self.context, &template)?;
-        Ok(reply.success().then(|| reply.stdout.to_string()))
+        Ok(reply.success().then(|| helm::printed(&reply).to_owned()))
     }
 }

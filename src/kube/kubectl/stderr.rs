@@ -38,7 +38,9 @@ pub(crate) fn errors(reply: &CommandOutput) -> Vec<ApiError> {
 
 fn from_text(text: &str) -> ApiError {
     static FROM_SERVER: LazyLock<Regex> = LazyLock::new(|| {
-        pattern(r#"(?s)^Error from server(?: \((\w+)\))?: (?:error when \w+ "STDIN": )?(.*)"#)
+        pattern(
+            r#"(?s)^(?:error: e|E)rror from server(?: \((\w+)\))?: (?:error when \w+ "STDIN": )?(.*)"#,
+        )
     });
 
     let status = match FROM_SERVER.captures(text) {
@@ -58,7 +60,7 @@ pub(crate) fn is_node_unreachable(reply: &CommandOutput) -> bool {
 pub(crate) fn is_pod_restarting(reply: &CommandOutput) -> bool {
     let markers = [
         "container not found",
-        "Error from server (NotFound): pods",
+        "from server (NotFound): pods",
         "does not have a host assigned",
         "(ServiceUnavailable)",
     ];

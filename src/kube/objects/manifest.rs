@@ -43,12 +43,6 @@ impl Manifest {
     pub(crate) fn all<T: Resource>(&self) -> Result<Vec<T>, Unreadable> {
         all_among(&self.0)
     }
-
-    /// # Errors
-    /// A field of the object has the wrong type.
-    pub(crate) fn one<T: Resource>(&self, name: &str) -> Result<Option<T>, Unreadable> {
-        one_among(&self.0, name)
-    }
 }
 
 /// Like [`Manifest::all`], for any objects.
@@ -56,7 +50,8 @@ pub(crate) fn all_among<T: Resource>(objects: &[Value]) -> Result<Vec<T>, Unread
     objects.iter().filter(|object| is::<T>(object)).map(typed).collect()
 }
 
-/// Like [`Manifest::one`], for any objects.
+/// # Errors
+/// A field of the object has the wrong type.
 pub(crate) fn one_among<T: Resource>(
     objects: &[Value],
     name: &str,
@@ -127,7 +122,7 @@ mod tests {
         let text = format!("kind: List\nitems: [{{kind: Secret, type: !custom a}}]\n---\n{SET}");
         let manifest = Manifest::parse(&text).unwrap();
         assert_eq!(super::super::kind(&manifest.objects()[0]), "Secret");
-        assert!(manifest.one::<StatefulSet>("q").unwrap().is_some());
+        assert!(one_among::<StatefulSet>(manifest.objects(), "q").unwrap().is_some());
     }
 
     #[test]
@@ -143,7 +138,7 @@ mod tests {
     #[test]
     fn an_object_with_a_wrong_type_is_not_absent() {
         let manifest = Manifest::parse(&SET.replace('3', "three")).unwrap();
-        assert!(manifest.one::<StatefulSet>("q").is_err());
-        assert!(manifest.one::<StatefulSet>("other").unwrap().is_none());
+        assert!(one_among::<StatefulSet>(manifest.objects(), "q").is_err());
+        assert!(one_among::<StatefulSet>(manifest.objects(), "other").unwrap().is_none());
     }
 }

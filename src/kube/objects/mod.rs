@@ -30,9 +30,12 @@ pub(crate) mod manifest;
 mod namespace;
 pub(crate) mod network_policy;
 pub mod node;
+pub(crate) mod persistent_volume;
+pub(crate) mod placement;
 pub mod pod;
 pub mod rabbitmq_cluster;
 pub mod reference;
+pub(crate) mod resource_quota;
 pub mod secret_use;
 pub(crate) mod selector;
 mod service;
@@ -259,7 +262,8 @@ mod tests {
     #[test]
     fn reads_an_integer_that_helm_renders_with_an_exponent() {
         let rendered =
-            yaml::parse_documents("kind: Pod\nspec: {securityContext: {runAsUser: 1.00068e+09}}");
+            yaml::stream::parse("kind: Pod\nspec: {securityContext: {runAsUser: 1.00068e+09}}")
+                .unwrap();
         let pod: pod::Pod = parse(&rendered[0]).unwrap();
         assert_eq!(pod.spec.security_context.run_as_user, Some(1_000_680_000));
     }

@@ -66,7 +66,10 @@ fn require_removed(run: &mut Execution<'_>, target: &Target) -> Result<()> {
 
     let mut leftovers = Vec::new();
     let found = run.context.tools.api(target).get::<StatefulSet>(&target.stateful_set).require()?;
-    if !kept.contains(&set) && found.is_some_and(|it| it.metadata.deletion_timestamp.is_none()) {
+
+    // The operator's StatefulSet goes away a moment after the RabbitmqCluster that owns it.
+    let stays = |it: &Metadata| it.deletion_timestamp.is_none() && it.owner_references.is_empty();
+    if !kept.contains(&set) && found.is_some_and(|it| stays(&it.metadata)) {
         leftovers.push(set);
     }
 

@@ -191,7 +191,8 @@ pub(crate) fn changed_field(live: &Live, new: &Profile, version: &str) -> Option
 }
 
 /// Checks that the new brokers will find their data, and that the API server accepts their objects.
-pub(crate) fn require_fit(context: &Context, switch: &Switch<'_>) -> Result<()> {
+/// Returns the plan's warnings about those.
+pub(crate) fn require_fit(context: &Context, switch: &Switch<'_>) -> Result<Vec<Text>> {
     let Switch { live, new, deployed, next } = *switch;
     let alternative = side_by_side(&new.profile);
 
@@ -225,7 +226,7 @@ pub(crate) fn require_fit(context: &Context, switch: &Switch<'_>) -> Result<()> 
         Some(conflict) if live.journal.chart_switch().is_none() => {
             Err(changed_outside_helm(live, &format!("`{}`", one_line(&conflict.field))).into())
         }
-        _ => Ok(()),
+        _ => Ok(validation.warnings()),
     }
 }
 

@@ -206,7 +206,7 @@ pub(crate) fn render_offline(
     request: &ChangeRequest<'_>,
 ) -> Result<Result<Vec<Value>, Unreadable>> {
     let reply = render_chart(&context.tools, &context.cache()?, request.release, request.state)?;
-    Ok(if reply.success() { read_objects(&reply.stdout) } else { Ok(Vec::new()) })
+    Ok(if reply.success() { read_objects(helm::printed(&reply)) } else { Ok(Vec::new()) })
 }
 
 fn read_objects(manifest: &str) -> Result<Vec<Value>, Unreadable> {

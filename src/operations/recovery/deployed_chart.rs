@@ -137,7 +137,7 @@ impl DeployedChart {
         // may quote a secret.
         let reply = context.tools.run(&helm::as_template(dry_run))?;
         ensure!(reply.success(), "Helm can't render the chart with the deployed values");
-        Ok(RevisionHooks { manifest: reply.stdout.to_string(), ..RevisionHooks::default() })
+        Ok(RevisionHooks { manifest: helm::printed(&reply).to_owned(), ..RevisionHooks::default() })
     }
 }
 

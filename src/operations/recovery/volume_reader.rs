@@ -16,6 +16,7 @@ use crate::engine::execution::{Execution, timed_out};
 use crate::engine::helper_pod::{self, HelperPod, Stage};
 use crate::engine::report::TaskOutput;
 use crate::engine::{Plan, Step, Task, Verb, helper_pods, wait};
+use crate::helm;
 use crate::kube::api::Denier;
 use crate::kube::kubectl;
 use crate::kube::objects::manifest::Manifest;
@@ -217,7 +218,8 @@ fn render_stateful_set(context: &Context, request: &ReadRequest<'_>) -> Option<V
         render_chart(&context.tools, &context.cache().ok()?, request.release, request.state)
             .ok()?;
     let name = &request.release.names.stateful_set;
-    let mut set = rendered_stateful_set(Manifest::parse(&reply.stdout).ok()?.objects(), name)?;
+    let mut set =
+        rendered_stateful_set(Manifest::parse(helm::printed(&reply)).ok()?.objects(), name)?;
 
     let pod = set.pointer_mut("/spec/template/spec")?.as_object_mut()?;
     // The service account was deleted with the release, and the image may not be the one that has

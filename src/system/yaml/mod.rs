@@ -6,7 +6,6 @@
 
 use std::fmt;
 
-use serde::Deserialize as _;
 use serde_json::{Map, Value};
 
 use crate::text::printable::replace_unprintable;
@@ -215,61 +214,10 @@ pub(crate) fn require_bounded(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Parses a multi-document stream, such as a rendered chart. Skips empty documents and stops at the
-/// first invalid one.
-pub(crate) fn parse_documents(text: &str) -> Vec<Value> {
-    let documents = serde_yaml::Deserializer::from_str(text).map(Value::deserialize);
-    let mut documents: Vec<Value> =
-        documents.map_while(Result::ok).filter(|document| !document.is_null()).collect();
-
-    for document in &mut documents {
-        if let Some(volumes) = document.pointer_mut("/spec/template/spec/volumes") {
-            read_octal_modes(volumes);
-        }
-    }
-    documents
-}
-
-/// Charts write file modes as `0555`. That is an octal number in Helm's YAML 1.1, but a string in
-/// YAML 1.2, and the API server would reject a dry run with the string.
-fn read_octal_modes(value: &mut Value) {
-    match value {
-        Value::Object(fields) => {
-            for (key, inner) in fields {
-                match (key.as_str(), inner.as_str().and_then(|text| octal_mode(key, text))) {
-                    (_, Some(mode)) => *inner = mode.into(),
-                    // These are free-form strings for a storage driver.
-                    ("volumeAttributes" | "options", _) => {}
-                    _ => read_octal_modes(inner),
-                }
-            }
-        }
-        Value::Array(elements) => elements.iter_mut().for_each(read_octal_modes),
-        _ => {}
-    }
-}
-
 /// The number that a file mode such as `0440` or `0o440` stands for, if `key` takes one.
 pub(crate) fn octal_mode(key: &str, text: &str) -> Option<u32> {
     let digits = text.strip_prefix('0').filter(|_| matches!(key, "defaultMode" | "mode"))?;
     u32::from_str_radix(digits.trim_start_matches('o'), 8).ok()
-}
-
-/// Whether [`parse_documents`] finds everything in the stream that Helm finds. Helm accepts some
-/// documents that mqctl doesn't, resolves merge keys, and decodes binary keys.
-pub(crate) fn is_unambiguous(text: &str) -> bool {
-    let mut documents = serde_yaml::Deserializer::from_str(text).map(Value::deserialize);
-    // These are the ways to spell the tag `!!binary`.
-    let may_be_binary = ["!!b", "!!%", "!<", "%TAG"].iter().any(|tag| text.contains(tag));
-    !may_be_binary && documents.all(|document| document.is_ok_and(|it| !has_merge_key(&it)))
-}
-
-fn has_merge_key(value: &Value) -> bool {
-    match value {
-        Value::Object(fields) => fields.contains_key("<<") || fields.values().any(has_merge_key),
-        Value::Array(elements) => elements.iter().any(has_merge_key),
-        _ => false,
-    }
 }
 
 /// Returns every value in a mapping with its path, including mappings and lists.

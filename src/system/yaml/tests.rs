@@ -177,14 +177,3 @@ fn rejects_line_breaks_of_yaml_1_1() {
         assert_eq!(errors[0].message, format!("control character U+{code}"));
     }
 }
-
-#[test]
-fn reads_file_modes_as_helm_does() {
-    let volume = "{configMap: {name: 0555, defaultMode: 0555, items: [{mode: 0400}]}}";
-    let documents =
-        parse_documents(&format!("spec: {{template: {{spec: {{volumes: [{volume}]}}}}}}"));
-    assert_eq!(
-        documents[0]["spec"]["template"]["spec"]["volumes"][0]["configMap"],
-        serde_json::json!({"name": "0555", "defaultMode": 0o555, "items": [{"mode": 0o400}]})
-    );
-}

@@ -2,6 +2,7 @@
 
 mod bad_edits;
 mod drift;
+mod dry_runs;
 mod guards;
 mod harmful_edits;
 mod khepri_migration;
@@ -27,6 +28,7 @@ pub(crate) fn tests() -> Vec<Test> {
         pacing::tests(),
         other_revisions::tests(),
         guards::tests(),
+        dry_runs::tests(),
     ]
     .into_iter()
     .flatten()

@@ -3,8 +3,8 @@
 
 use mqctl::diagnosis::outage::evidence::absence::Absence;
 use mqctl::diagnosis::outage::evidence::broker_reading::{BrokerReading, MetadataStore};
-use mqctl::diagnosis::outage::evidence::last_run::PeerEvent;
 use mqctl::diagnosis::outage::evidence::damage::Damage;
+use mqctl::diagnosis::outage::evidence::last_run::PeerEvent;
 use mqctl::diagnosis::outage::evidence::{BrokerEvidence, Evidence};
 use mqctl::diagnosis::outage::strategy::next_step::NextStep;
 use mqctl::diagnosis::outage::strategy::{

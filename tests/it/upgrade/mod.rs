@@ -3,6 +3,7 @@
 mod admission;
 mod client_access;
 mod compatibility;
+mod dry_runs;
 mod helm_records;
 mod hooks;
 mod imported_release;
@@ -22,6 +23,7 @@ mod rollback;
 mod same_data;
 mod to_version;
 mod trial;
+mod unreadable;
 mod versions;
 
 use insta::assert_snapshot;
@@ -272,7 +274,7 @@ fn starts_no_process_for_dry_runs_or_bookkeeping() {
         "kubectl * apply * --dry-run=server *",
         r#"kubectl * create * < *"kind":"Lease"*"#,
         "kubectl * replace * < *journal.json*",
-        r#"kubectl * patch secret * < *"kind":"Secret"*mqctl/profile*"#,
+        "kubectl * patch secret * < *mqctl/profile*",
     ];
     for pattern in patterns {
         let matching: Vec<_> = calls().filter(|call| call.fits(pattern)).collect();
@@ -283,16 +285,14 @@ fn starts_no_process_for_dry_runs_or_bookkeeping() {
 
 #[test]
 fn replaces_a_field_unless_helm_would_keep_the_old_one() {
-    let accepted = "statefulset.apps/prodmq\n";
-    for (replaced, metadata, code) in [
-        (accepted, "{}", 0),
-        (accepted, r#"{"applyMethod":"ssa"}"#, 78),
-        ("", "{}", 65),
-        (accepted, "", 1),
-    ] {
+    for (can_replace, metadata, code) in
+        [(true, "{}", 0), (true, r#"{"applyMethod":"ssa"}"#, 78), (false, "{}", 65), (true, "", 1)]
+    {
         let world = wanting_more_memory();
         world.write("cluster/dry-run.StatefulSet", "StatefulSet.apps \"prodmq\" is invalid: spec.template.spec.initContainers[0].env[0].valueFrom: Invalid value: \"\": may not be specified when `value` is not empty\n");
-        world.respond("kubectl * replace --dry-run*", 0, replaced, "");
+        if !can_replace {
+            world.respond("kubectl * replace --dry-run*", 1, "", "error: out of order");
+        }
         world.respond("helm get metadata *", 0, metadata, "");
         let run = world.run(&UPGRADE).assert_exit(code);
         assert_eq!(run.stderr.contains("--recreate-statefulset"), code == 78, "{run}");

@@ -18,6 +18,7 @@ use crate::diagnosis::outage::evidence::read_brokers::{
 };
 use crate::diagnosis::symptoms;
 use crate::error::{ErrorKind, kind_of};
+use crate::helm;
 use crate::kube::kubectl;
 use crate::kube::objects::manifest::{Manifest, Unreadable};
 use crate::kube::objects::pod::{Pod, PodSpec};
@@ -265,7 +266,7 @@ fn render_profile(
         return None;
     }
     let reply = render_chart(&context.tools, &context.cache().ok()?, release, state).ok()?;
-    reply.success().then(|| Manifest::parse(&reply.stdout))
+    reply.success().then(|| Manifest::parse(helm::printed(&reply)))
 }
 
 struct FirstReplies {
