@@ -177,7 +177,7 @@ impl Request<'_> {
 
         // The API server responds with the object even where kubectl doesn't print it.
         Ok(match self.method {
-            _ if !output.is_empty() => output,
+            _ if !output.trim().is_empty() => output,
             "PATCH" if force.is_none() => json!({"metadata": {"name": name}}).to_string(),
             _ if is_dry_run => self.body.clone(),
             _ => output,

@@ -44,7 +44,7 @@ pub fn from_printed(error: &str) -> Value {
     if let Some((_, problems)) = message.split_once(" is invalid: ") {
         return status("Invalid", message, &invalid_fields(problems));
     }
-    if message.contains(" is forbidden: ") {
+    if message.contains("forbidden") {
         return status("Forbidden", message, &[]);
     }
     status(

@@ -18,7 +18,7 @@ use crate::live::install_options::{self, InstallOptions};
 use crate::live::observe::StateQuery;
 use crate::live::observe::permissions::{INIT_PERMISSIONS, INSTALL_PERMISSIONS};
 use crate::live::state::ClusterState;
-use crate::operations::deploy::prepare::warn_unless_ignored;
+use crate::operations::deploy::local_credentials::warn_unless_ignored;
 use crate::profile;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};

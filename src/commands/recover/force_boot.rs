@@ -13,9 +13,8 @@ use crate::live::observe::permissions::RECOVER_PERMISSIONS;
 use crate::live::refusals::require_started;
 use crate::operations::recovery::outage::{Outage, OutageQuery};
 use crate::operations::recovery::run::run_recovery;
-use crate::operations::recovery::selection::{
-    SelectedStrategy, continuing, select_if_allowed, select_requested,
-};
+use crate::operations::recovery::selected_strategy::SelectedStrategy;
+use crate::operations::recovery::selection::{continuing, select_if_allowed, select_requested};
 use crate::operations::recovery::start_first::ForceBootMethod;
 use crate::operations::recovery::way_forward;
 use crate::text::mqctl;

@@ -9,9 +9,9 @@ use crate::diagnosis::outage::strategy::table::{self, explanation};
 use crate::diagnosis::outage::strategy::{Request, StrategyOption, recommended};
 use crate::error::{ErrorKind, Failure};
 use crate::operations::recovery::outage::Outage;
+use crate::operations::recovery::selected_strategy::SelectedStrategy;
 use crate::operations::recovery::selection::{
-    SelectedStrategy, nothing_to_recommend, require_claims_kept, resumable, select_if_allowed,
-    select_requested,
+    nothing_to_recommend, require_claims_kept, resumable, select_if_allowed, select_requested,
 };
 use crate::text::mqctl;
 use crate::ui::output;

@@ -7,7 +7,6 @@ use super::{Api, MAX_REQUESTS};
 use crate::kube::connection::Connection;
 use crate::kube::kubectl::command::call;
 use crate::kube::objects;
-use crate::kube::read::Query;
 use crate::system::clock::Stopwatch;
 use crate::system::http::{JSON, MERGE_PATCH, Request};
 use crate::system::parallel;
@@ -88,10 +87,15 @@ impl Api<'_> {
         let body = patch.to_string();
         let Tried { checked, .. } = self.try_request(|connection| {
             let (kind, name) = subject.split_once('/').unwrap_or((subject, ""));
-            let path =
-                connection.endpoint(kind)?.path(&Query::new(self.target, vec![]), Some(name))?;
-            let path = format!("{path}?fieldManager=mqctl&dryRun=All");
-            Ok(Request { method: "PATCH", path, content_type: MERGE_PATCH, body: body.clone() })
+            let object =
+                connection.endpoint(kind)?.path_in(Some(&self.target.namespace), Some(name))?;
+            let url = format!("{object}?fieldManager=mqctl&dryRun=All");
+            Ok(Request {
+                method: "PATCH",
+                path: url,
+                content_type: MERGE_PATCH,
+                body: body.clone(),
+            })
         });
 
         let args = ["patch", subject, "--type", "merge", "--patch", &body, "--dry-run=server"];

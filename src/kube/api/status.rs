@@ -155,6 +155,9 @@ impl Status {
         let (_, name) = subject.split_once("; ")?.0.split_once('/')?;
         let (_, kind) = subject.split_once("Kind=")?;
 
+        // What follows is the value itself, which may be a password without its quotes.
+        let rest = rest.split_once(", got &").map_or(rest, |(before, _)| before);
+
         // Each problem has a line that starts with its path, if the server knows that.
         let lines =
             rest.lines().filter_map(|it| it.trim_start_matches([':', ' ']).strip_prefix('.'));
@@ -291,6 +294,16 @@ pub(in crate::kube) mod tests {
             ApiError::of_change(&Status::printed("", message)).message(),
             "Service \"q\" is invalid: spec.a: field not declared in schema, spec.b: expected list, \
              got map"
+        );
+    }
+
+    #[test]
+    fn never_quotes_a_value_of_the_wrong_type() {
+        let message = "failed to create typed patch object (mq/q; /v1, Kind=Secret): \
+                       .stringData.password: expected string, got &value.valueUnstructured{Value:918}";
+        assert_eq!(
+            ApiError::of_change(&Status::printed("", message)).message(),
+            "Secret \"q\" is invalid: stringData.password: expected string"
         );
     }
 

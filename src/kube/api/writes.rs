@@ -118,8 +118,8 @@ impl Api<'_> {
         content_type: &'static str,
         patch: &Value,
     ) -> Result<Request, ApiError> {
-        let path = format!("{}?fieldManager=kubectl-patch", self.path(connection, object)?);
-        Ok(Request { method: "PATCH", path, content_type, body: patch.to_string() })
+        let url = format!("{}?fieldManager=kubectl-patch", self.path(connection, object)?);
+        Ok(Request { method: "PATCH", path: url, content_type, body: patch.to_string() })
     }
 
     fn path(self, connection: &Connection, object: &ObjectName) -> Result<String, ApiError> {

@@ -162,8 +162,8 @@ fn interpret<T>(
     };
 
     let outcome = match (&error, response.retry_after) {
-        (ApiError::Unavailable(_), Some(pause)) if response.status != 401 => {
-            Outcome::Throttled(pause)
+        (ApiError::Unavailable(_), Some(wait)) if response.status != 401 => {
+            Outcome::Throttled(wait)
         }
         (ApiError::Unavailable(_), _) => status.outcome(),
         (ApiError::WebhookDown(_), _) if took < SLOW_WEBHOOK => Outcome::Transient,

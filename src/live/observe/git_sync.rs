@@ -4,7 +4,6 @@
 //! cluster. Only the controller's own object answers the second, and only if it confirms that it
 //! manages the release. Otherwise a forged label could make mqctl suspend somebody else's.
 
-use anyhow::Result;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -108,8 +107,8 @@ impl ClusterState {
 }
 
 /// Makes no API calls unless one of the tools has left its mark.
-pub(super) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Result<Vec<GitSync>> {
-    let Some((kind, Metadata { name, .. })) = state.applied_object() else { return Ok(Vec::new()) };
+pub(super) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Vec<GitSync> {
+    let Some((kind, Metadata { name, .. })) = state.applied_object() else { return Vec::new() };
     let manages_release = |sync_kind, object: &Value| {
         objects::parse(object).is_ok_and(|manager| match sync_kind {
             SyncKind::Application => has_applied(&manager, target, &kind, &name),
@@ -136,7 +135,7 @@ pub(super) fn fetch(tools: &Tools, target: &Target, state: &ClusterState) -> Res
             && object.can_suspend(tools, target);
         syncs.push(GitSync { object, state, is_within_reach });
     }
-    Ok(syncs)
+    syncs
 }
 
 /// The objects that the user can see, and that the mark may refer to.

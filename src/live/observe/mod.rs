@@ -52,7 +52,7 @@ impl Live {
         }
 
         // These only make API calls in the rare states where they matter.
-        live.git_syncs = git_sync::fetch(tools, &desired.target, &live)?;
+        live.git_syncs = git_sync::fetch(tools, &desired.target, &live);
         live.rollback_may_scale = rollback_may_scale(tools, &live)?;
         match former_claims(tools, &live)? {
             Some(claims) => live.former_claims = claims,

@@ -1,5 +1,7 @@
 //! Rejects a change up front if the user is missing a permission or the namespace is being deleted.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 
 use super::permissions::{
@@ -127,8 +129,9 @@ fn refuse_without(
     target: &Target,
     is_needed: impl Fn(&str) -> bool,
 ) -> Result<()> {
-    let missing: Vec<&str> =
-        denied.iter().map(String::as_str).filter(|denied| is_needed(denied)).collect();
+    let mut seen = BTreeSet::new();
+    let mut missing: Vec<&str> = denied.iter().map(String::as_str).collect();
+    missing.retain(|denied| is_needed(denied) && seen.insert(*denied));
     if missing.is_empty() {
         return Ok(());
     }

@@ -51,7 +51,10 @@ impl Validation {
 
         let message = format!("the API server rejected an object: {reason}");
         let failure = Failure::before_changes(ErrorKind::InvalidProfile, message);
-        Err(if *is_by_rule { failure.code(ErrorCode::Admission) } else { failure })
+        if *is_by_rule {
+            return Err(failure.code(ErrorCode::Admission));
+        }
+        Err(failure.hint("correct the entry in the profile's `values` that the chart puts there"))
     }
 
     /// For a change that runs Helm, and isn't a repair.
@@ -72,7 +75,7 @@ impl Validation {
     /// What a plan has to show: the objects that weren't checked, and the API server's warnings.
     pub(crate) fn warnings(&self) -> Vec<Text> {
         let unchecked = self.unchecked.iter().map(|(reason, objects)| {
-            let objects = Vec::from_iter(objects.iter().map(String::as_str)).join(", ");
+            let objects = objects.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
             format!("the API server didn't check {objects}: {reason}")
         });
         unchecked.chain(self.warnings.iter().cloned()).map(Text::from).collect()
@@ -151,6 +154,7 @@ impl Validator<'_> {
             let mut has_dropped = false;
             for (object, tried) in objects.iter_mut().zip(&forced) {
                 has_dropped |= self.drop_known_fields(object, &tried.checked, &mut validation);
+                has_dropped |= self.drop_repeats(object, &tried.checked, &mut validation)?;
             }
             if has_dropped {
                 continue;
@@ -191,6 +195,36 @@ impl Validator<'_> {
             }
         }
         has_dropped
+    }
+
+    /// Keeps only the last of several variables with the same name, if Helm won't mind them. Returns
+    /// whether there were any.
+    fn drop_repeats(
+        &self,
+        object: &mut Value,
+        checked: &Checked,
+        validation: &mut Validation,
+    ) -> Result<bool> {
+        let Checked::Rejected(ApiError::Invalid { fields, .. }) = checked else { return Ok(false) };
+        let name = title(object);
+
+        let mut has_dropped = false;
+        for field in fields.iter().filter(|field| field.problem == Problem::Duplicated) {
+            let pointer = field_path::to_pointer(object, &format!(".{}", field.path));
+            let list =
+                pointer.filter(|it| it.ends_with("/env")).and_then(|it| object.pointer_mut(&it));
+            if let Some(Value::Array(variables)) = list
+                && !self.uses_server_side_apply()?
+                && keep_last_of_each_name(variables)
+            {
+                has_dropped = true;
+                validation.warnings.insert(format!(
+                    "{name}: `{}` sets a variable twice, and only the last value applies",
+                    one_line(&field.path)
+                ));
+            }
+        }
+        Ok(has_dropped)
     }
 
     fn judge(
@@ -269,9 +303,9 @@ impl Validator<'_> {
             {
                 Some("the chart has yet to create the CRD")
             }
-            _ if error.has(Problem::Duplicated) && !self.uses_server_side_apply()? => Some(
-                "a list has the same entry twice, such as a variable; Helm will use the last one",
-            ),
+            _ if error.has(Problem::Duplicated) && !self.uses_server_side_apply()? => {
+                Some("a list has the same entry twice, which only a dry run minds")
+            }
             _ => None,
         })
     }
@@ -301,21 +335,34 @@ impl Validator<'_> {
     }
 }
 
+/// Returns whether it removed any.
+fn keep_last_of_each_name(items: &mut Vec<Value>) -> bool {
+    let before = items.len();
+    let mut seen = BTreeSet::new();
+
+    items.reverse();
+    items.retain(|item| seen.insert(item["name"].to_string()));
+    items.reverse();
+    items.len() < before
+}
+
 fn rejection(object: &Value, error: &ApiError) -> Rejection {
     let mut reason = error.message().to_owned();
 
     // The API server doesn't say where it found a bad quantity, nor what a webhook denied.
     if error.has(Problem::Quantity)
-        && let Some(field) = find_bad_quantity(object)
+        && let Some((field, value)) = find_bad_quantity(object)
     {
-        reason = format!("{}: `{field}` isn't a quantity such as `512Mi` or `250m`", title(object));
+        reason =
+            format!("{}: `{field}` is `{value}`, not a quantity such as `512Mi`", title(object));
     } else if !reason.contains(objects::name(object)) {
         reason = format!("{}: {reason}", title(object));
     }
     Rejection { reason, is_by_rule: matches!(error, ApiError::Denied { .. }) }
 }
 
-fn find_bad_quantity(object: &Value) -> Option<String> {
+/// Returns its path and its value.
+fn find_bad_quantity(object: &Value) -> Option<(String, String)> {
     let takes_quantity = |path: &[String]| match path {
         [.., last] if last == "sizeLimit" => true,
         [.., parent, _] => parent == "limits" || parent == "requests",
@@ -323,9 +370,9 @@ fn find_bad_quantity(object: &Value) -> Option<String> {
     };
 
     let mut fields = yaml::walk(object.as_object()?).into_iter();
-    let (path, _) =
+    let (path, value) =
         fields.find(|(path, value)| takes_quantity(path) && objects::quantity(value).is_none())?;
-    Some(yaml::dotted(&path))
+    Some((yaml::dotted(&path), yaml::sanitize(value.as_str()?)))
 }
 
 fn title(object: &Value) -> String {

@@ -33,8 +33,6 @@ use crate::profile::Release;
 use crate::system::timestamp::Timestamp;
 use crate::text::mqctl;
 
-pub(crate) use super::local_credentials::warn_unless_ignored;
-
 /// There are only a handful of prerequisites, and each should only be needed once. Hitting this
 /// limit means that one of them isn't taking effect.
 const MAX_PREREQUISITES: usize = 8;

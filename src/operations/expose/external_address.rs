@@ -70,7 +70,7 @@ impl AddressCheck {
 
         let (service, address) = last.ok_or_else(|| anyhow!("could not read the Service"))?;
         let Some(address) = address else {
-            return Err(self.explain_no_address(run, &service)?.into());
+            return Err(self.explain_no_address(run, &service).into());
         };
         if let Some(difference) = missing_address(&service, &run.plan.target) {
             // The Service isn't rolled back, because clients may already depend on its address.
@@ -116,7 +116,7 @@ impl AddressCheck {
 
     /// The Service's latest event gives the reason. If a LoadBalancer Service has no events, the
     /// cluster has no controller for it.
-    fn explain_no_address(&self, run: &Execution<'_>, service: &Service) -> Result<Failure> {
+    fn explain_no_address(&self, run: &Execution<'_>, service: &Service) -> Failure {
         let listed = run.context.tools.api(&run.plan.target).list().require();
         let has_events = listed.is_ok();
         let listed = listed.unwrap_or_default();
@@ -141,9 +141,9 @@ impl AddressCheck {
 
         let waited = format_duration(self.timeout);
         let message = format!("`{}` has no address after {waited}: {reason}", self.service);
-        Ok(Failure::new(ErrorKind::TimedOut, message)
+        Failure::new(ErrorKind::TimedOut, message)
             .hint(hint)
-            .hint("run the same command again to wait longer"))
+            .hint("run the same command again to wait longer")
     }
 
     /// Returns whether a broker responds at the address. No response is only a warning, because a

@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use super::outage::Outage;
 use super::replace::needing_new_claims;
-pub(crate) use super::selected_strategy::SelectedStrategy;
+use super::selected_strategy::SelectedStrategy;
 use super::way_forward;
 use crate::context::Context;
 use crate::diagnosis::outage::evidence::BrokerEvidence;

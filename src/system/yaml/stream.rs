@@ -88,7 +88,7 @@ impl<'de> Visitor<'de> for Node<'de> {
         Ok(value.into())
     }
 
-    /// Helm renders a large number, such as an OpenShift user ID, as `1.00068e+09`, but sends it as
+    /// Helm renders a large number, such as an `OpenShift` user ID, as `1.00068e+09`, but sends it as
     /// an integer.
     fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
         Ok(value.to_string().parse::<i64>().map_or_else(|_| value.into(), Value::from))
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn skips_empty_documents() {
-        assert_eq!(parse("").unwrap(), [json!({}); 0]);
+        assert_eq!(parse("").unwrap(), Vec::<Value>::new());
         assert_eq!(parse("---\n# a\n---\na: 1\n---\n").unwrap(), [json!({"a": 1})]);
     }
 

@@ -33,6 +33,12 @@ pub(super) fn tests() -> Vec<Test> {
     ]
 }
 
+#[track_caller]
+fn assert_plan_says(world: &World, words: &str) {
+    let plan = world.mqctl(&PLAN).expect(0);
+    assert!(plan.stdout.contains(words), "{}", plan.summary());
+}
+
 fn set_toleration(world: &mut World, field: &str, value: Value) {
     let mut toleration = json!({"key": "dedicated", "operator": "Exists", "effect": "NoExecute"});
     toleration[field] = value;
@@ -54,7 +60,7 @@ fn invalid_fields(world: &mut World) {
 fn warning(world: &mut World) {
     let selector = json!({"beta.kubernetes.io/os": "linux"});
     world.set_field("/values/nodeSelector", selector);
-    world.mqctl(&PLAN).expect(0).assert_stderr(&["warns about StatefulSet/mq", "deprecated since"]);
+    assert_plan_says(world, "warns about StatefulSet/mq: spec.template.spec.nodeSelector");
     world.set_field("/values/nodeSelector", json!({}));
 }
 
@@ -117,5 +123,5 @@ fn dropped_field(world: &mut World) {
         .helm(&["upgrade", NAME, &chart, "--reuse-values", "--set-json", &tolerations, "--wait"])
         .expect(0);
 
-    world.mqctl(&PLAN).expect(0).assert_stderr(&["tolerationSecond` has no effect"]);
+    assert_plan_says(world, "tolerationSecond` has no effect");
 }

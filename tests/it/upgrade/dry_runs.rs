@@ -90,7 +90,7 @@ fn a_webhook_that_is_down_refuses_a_deploy_but_not_a_repair() {
         pod["status"] = crate::harness::objects::unscheduled();
     });
     let run = world.run(&PLAN).assert_exit(0);
-    assert!(run.stderr.contains("didn't check StatefulSet/prodmq"), "{run}");
+    assert!(run.output().contains("didn't check StatefulSet/prodmq"), "{run}");
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn a_field_that_helm_has_been_dropping_is_only_a_warning() {
 
     world.write("cluster/manifest", &deployed);
     let run = world.run(&PLAN).assert_exit(0);
-    assert!(run.stderr.contains("`spec.template.spec.nodeSelecter` has no effect"), "{run}");
+    assert!(run.output().contains("`spec.template.spec.nodeSelecter` has no effect"), "{run}");
 
     // It doesn't hide whatever else is wrong with the object.
     world.write("cluster/dry-run.StatefulSet", &recorded("invalid").to_string());
@@ -116,10 +116,25 @@ fn a_repeated_variable_only_counts_if_helm_applies_on_the_server() {
         world.respond("helm get metadata *", 0, metadata, "");
         let run = world.run(&PLAN).assert_exit(code);
         assert!(
-            run.stderr.contains(if code == 0 { "same entry twice" } else { "duplicate" }),
+            run.output().contains(if code == 0 { "same entry twice" } else { "duplicate" }),
             "{run}"
         );
     }
+}
+
+#[test]
+fn a_repeated_variable_hides_no_other_error() {
+    let variables = "{name: rabbitmq, env: [{name: A, value: first}, {name: A, value: last}],";
+    let world = with_next_manifest(&DEPLOYED_MANIFEST.replace("{name: rabbitmq,", variables));
+    let error = recorded("duplicate key").to_string();
+    world.respond(r#"kubectl * apply * --dry-run=server * < *"first"*"#, 1, "", &error);
+    world.respond("helm get metadata *", 0, "{}", "");
+
+    let run = world.run(&PLAN).assert_exit(0);
+    assert!(run.stdout.contains("sets a variable twice"), "{run}");
+
+    world.write("cluster/dry-run.StatefulSet", &recorded("invalid").to_string());
+    world.run(&PLAN).assert_exit(65);
 }
 
 #[test]
@@ -140,5 +155,5 @@ fn shows_the_api_servers_warnings() {
     world.respond(pattern, 0, "", &format!("Warning: {warning}"));
 
     let run = world.run(&PLAN).assert_exit(0);
-    assert_eq!(run.stderr.matches(&format!("StatefulSet/prodmq: {warning}")).count(), 1, "{run}");
+    assert_eq!(run.output().matches(&format!("StatefulSet/prodmq: {warning}")).count(), 1, "{run}");
 }

@@ -239,6 +239,7 @@ fn rejects_immutable_changes_before_running_helm() {
     assert_snapshot!(refused(&invalid.run(&UPGRADE), 65), @r#"
     $ mqctl upgrade prodmq --yes   [exit 65]
     error: the API server rejected an object: StatefulSet.apps "prodmq" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: "2Gi": must be less than or equal to memory limit of 1Gi; nothing was changed
+    hint: correct the entry in the profile's `values` that the chart puts there
     "#);
 }
 
@@ -260,6 +261,7 @@ fn rejects_a_name_that_cannot_be_part_of_a_path() {
     assert_snapshot!(refused(&world.run(&UPGRADE), 65), @"
     $ mqctl upgrade prodmq --yes   [exit 65]
     error: the API server rejected an object: ConfigMap is invalid: `-config` is not a valid name; nothing was changed
+    hint: correct the entry in the profile's `values` that the chart puts there
     ");
 }
 

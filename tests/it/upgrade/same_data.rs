@@ -28,7 +28,7 @@ spec:
 ";
 
 /// The next revision replaces this text in the StatefulSet.
-fn replacing(old: &str, new: &str) -> World {
+pub(super) fn replacing(old: &str, new: &str) -> World {
     assert!(SET.contains(old), "{old}");
     let world = with_next_manifest(&SET.replace(old, new));
     world.write("cluster/manifest", SET);

@@ -1,6 +1,8 @@
 //! Manifests that are hard or impossible to read, and changes without a dry run.
 
 use super::refused;
+use super::same_data::replacing;
+use crate::fixtures::cluster::edit_object;
 use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects;
@@ -9,9 +11,10 @@ use crate::harness::world::World;
 const CONFIRMED: [&str; 4] = ["upgrade", "prodmq", "--confirm", "prodmq"];
 const INVALID: &str = "---\na: b: c\n";
 
-/// The brokers would look for their data in another directory.
-fn with_moved_data() -> String {
-    DEPLOYED_MANIFEST.replace("/var/lib/rabbitmq", "/data")
+fn edit_manifest(world: &World, edit: impl Fn(&str) -> String) {
+    edit_object(world, "next", |next| {
+        next["manifest"] = edit(next["manifest"].as_str().unwrap()).into();
+    });
 }
 
 fn assert_needs_name(world: &World, reason: &str) {
@@ -27,14 +30,19 @@ fn assert_needs_name(world: &World, reason: &str) {
 #[test]
 fn a_custom_tag_hides_no_later_object() {
     let tagged = "---\nkind: ConfigMap\nmetadata: {name: extra}\ndata: {a: !custom b}\n";
-    let run = with_next_manifest(&format!("{tagged}{}", with_moved_data())).run(&CONFIRMED);
+    let world = replacing("/var/lib/rabbitmq", "/data");
+    edit_manifest(&world, |manifest| format!("{tagged}{manifest}"));
+
+    let run = world.run(&CONFIRMED);
     assert!(refused(&run, 78).contains("would start empty"), "{run}");
 }
 
 #[test]
 fn no_is_a_boolean() {
-    let next = with_moved_data().replace("containers:", "hostNetwork: no\n      containers:");
-    let run = with_next_manifest(&next).run(&CONFIRMED);
+    let world = replacing("/var/lib/rabbitmq", "/data");
+    edit_manifest(&world, |it| it.replace("containers:", "hostNetwork: no\n      containers:"));
+
+    let run = world.run(&CONFIRMED);
     assert!(refused(&run, 78).contains("would start empty"), "{run}");
 }
 
