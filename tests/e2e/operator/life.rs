@@ -56,14 +56,15 @@ fn codes(world: &World) -> Vec<String> {
     codes.filter(|code| ["OPERATOR", "RETENTION"].contains(code)).map(str::to_owned).collect()
 }
 
-fn refuses_a_misspelt_field(world: &mut World, command: &str, error: &str) {
+fn refuses_a_misspelt_field(world: &mut World, command: &str) {
     world.set_field("/values/rabbitmqCluster", json!({"spec": {"skipPostDeployStep": true}}));
+    let error = "spec.skipPostDeployStep: field not declared in schema";
     world.mqctl(&[command, NAME, "--yes"]).expect(65).assert_stderr(&[error]);
     world.set_field("/values/rabbitmqCluster", json!({}));
 }
 
 fn life(world: &mut World) {
-    refuses_a_misspelt_field(world, "install", r#"unknown field "skipPostDeployStep""#);
+    refuses_a_misspelt_field(world, "install");
     // The operator rewrites both numbers, which must not count as a change.
     world.set_field(
         "/values/resources",
@@ -80,7 +81,7 @@ fn life(world: &mut World) {
     assert_eq!(exposed["exposed"]["reachable"], true, "{exposed:#}");
     world.mqctl(&["expose", NAME, "--remove", "--yes"]).expect(0);
 
-    refuses_a_misspelt_field(world, "upgrade", "skipPostDeployStep");
+    refuses_a_misspelt_field(world, "upgrade");
     world.set_field("/configuration", json!("consumer_timeout = 123456"));
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&["Saved the definitions"]);
     for pod in world.namespace.pods() {
