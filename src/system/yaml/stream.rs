@@ -44,12 +44,14 @@ struct Node<'de> {
 }
 
 impl Node<'_> {
-    /// Whether this slice of the source stands there without quotes or the tag of a string.
+    /// Whether this slice of the source stands there without quotes or a tag.
     fn is_plain(self, scalar: &str) -> bool {
         let offset = scalar.as_ptr().addr().wrapping_sub(self.source.as_ptr().addr());
-        self.source.get(..offset).is_some_and(|before| {
-            !before.ends_with(['"', '\'']) && !before.trim_end().ends_with("!!str")
-        })
+        let Some(before) = self.source.get(..offset) else { return false };
+
+        let mut words = before.trim_end_matches(' ').rsplit([' ', '\n', '[', '{', ',']);
+        let is_tagged = words.next().is_some_and(|it| it.starts_with('!') && !it.ends_with(':'));
+        !is_tagged && !before.ends_with(['"', '\''])
     }
 }
 
@@ -129,7 +131,7 @@ impl<'de> Visitor<'de> for Node<'de> {
     /// An unknown tag only turns a scalar into a string.
     fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<Value, A::Error> {
         let (IgnoredAny, tagged) = access.variant()?;
-        Ok(match tagged.newtype_variant_seed(Node { source: "" })? {
+        Ok(match tagged.newtype_variant_seed(self)? {
             Value::Null => "".into(),
             scalar @ (Value::Bool(_) | Value::Number(_)) => scalar.to_string().into(),
             other => other,
