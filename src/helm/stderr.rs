@@ -1,4 +1,4 @@
-//! The only place that knows how Helm words its errors.
+//! Gives a type to Helm's errors about a release, its values or its objects.
 
 use crate::system::process::CommandOutput;
 

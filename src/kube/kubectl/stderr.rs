@@ -19,6 +19,9 @@ pub(crate) fn errors(reply: &CommandOutput) -> Vec<ApiError> {
     if reply.success() {
         return Vec::new();
     }
+    if reply.timed_out {
+        return vec![ApiError::Unavailable(Failure::new(ErrorKind::TimedOut, "it timed out"))];
+    }
 
     // An error may span several lines.
     let mut texts: Vec<String> = Vec::new();
@@ -305,6 +308,12 @@ mod tests {
 
         assert!(matches!(errors[..], [ApiError::AlreadyExists(_), ApiError::Denied { .. }]));
         assert!(errors[1].message().ends_with("the request: team: wanted"), "{errors:?}");
+    }
+
+    #[test]
+    fn a_timeout_keeps_its_exit_code() {
+        let failure = errors(&CommandOutput::timed_out())[0].failure("kubectl create");
+        assert_eq!(failure.kind, ErrorKind::TimedOut);
     }
 
     #[test]
