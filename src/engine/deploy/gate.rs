@@ -29,10 +29,13 @@ use crate::live::data_location::Separation;
 use crate::live::deployed::Deployed;
 use crate::live::observe::permissions::{install_permissions, to_create};
 use crate::live::observe::require_helm_permissions;
+use crate::live::preview::hooks;
+use crate::live::preview::validation::{Rejection, Setting, Validator};
 use crate::live::rendered::RenderedRelease;
 use crate::live::stored_revision::Approval;
 use crate::system::parallel;
 use crate::system::secret::SecretStore;
+use crate::text::Text;
 use crate::text::printable::one_line;
 
 /// Why a step needs the release name if a guard couldn't run.
@@ -82,6 +85,7 @@ fn check_deploys(
         secrets,
         effects: PlanEffects::of(plan),
         replaces_brokers,
+        is_repair: plan.starts_from_outage,
         uninstalled: Vec::new(),
         is_first_deploy: true,
         has_found_hotfix: false,
@@ -137,6 +141,7 @@ struct Gate<'a> {
     secrets: &'a SecretStore,
     effects: PlanEffects,
     replaces_brokers: &'a dyn Fn() -> bool,
+    is_repair: bool,
     /// The releases that the steps so far remove.
     uninstalled: Vec<String>,
     is_first_deploy: bool,
@@ -203,6 +208,7 @@ impl Gate<'_> {
             }
         };
         record_size::require_storable(&deploy.values, next.objects())?;
+        step.warnings.extend(self.try_hooks(deploy, &review, &next)?);
 
         // A restore or a recovery has no forecast of its own, but its pods need their images too.
         let is_about_image = |risk: &Finding| risk.code == ErrorCode::Img;
@@ -233,6 +239,41 @@ impl Gate<'_> {
         step.warnings.extend(warnings);
         self.require_permission_to_create(deploy, &deployed, &next)?;
         Ok((Some(review), Ok(next)))
+    }
+
+    /// Returns what the plan has to say about the hooks' dry run.
+    ///
+    /// # Errors
+    /// Helm would stop at a hook. That never blocks a repair, since a hook may run after it.
+    fn try_hooks(
+        &self,
+        deploy: &Deploy,
+        review: &Review,
+        next: &RenderedRelease,
+    ) -> Result<Vec<Text>> {
+        let validator = Validator {
+            tools: &self.context.tools,
+            target: &deploy.release.target,
+            setting: Setting::InPlace,
+            deployed: &[],
+            is_upgrade: review.operation == Operation::Upgrade,
+        };
+        let validation = hooks::validate(&validator, &review.hook_objects, next.objects())?;
+        let mut warnings = validation.warnings();
+
+        let is_repair = self.is_repair || deploy.source == ValuesSource::Record;
+        if validator.is_upgrade && !is_repair {
+            validation.require_webhooks()?;
+        }
+
+        // The hooks have placeholders, which may be invalid where a secret value isn't.
+        if is_repair || !self.secrets.values.is_empty() {
+            let warn = |it: Rejection| format!("Helm may stop at a hook: {}", it.reason).into();
+            warnings.extend(validation.rejection.map(warn));
+        } else {
+            validation.require_accepted()?;
+        }
+        Ok(warnings)
     }
 
     /// Helm would otherwise stop halfway. The observation has only covered the kinds that mqctl

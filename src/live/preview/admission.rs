@@ -2,7 +2,7 @@
 //! deny, so only a dry run of the pod itself can tell.
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::quota::Quotas;
 use crate::chart::refusal::names_pod_field;
@@ -56,10 +56,7 @@ fn judge(tools: &Tools, target: &Target, next: Option<&[Value]>) -> Result<Verdi
         (answer.clone(), answer)
     };
 
-    // A chart may bring the very object that lets its pods in.
-    let rules = ["LimitRange", "PriorityClass", "ResourceQuota", "RuntimeClass", "PolicyException"];
-    let changes_rules = next.into_iter().flatten().any(|it| rules.contains(&objects::kind(it)));
-    let denied = if changes_rules { Verdict::Doubtful } else { Verdict::Denied };
+    let denied = if next.is_some_and(changes_rules) { Verdict::Doubtful } else { Verdict::Denied };
 
     // The change may fix a field that `next_set` had to take from the old pod.
     let may_be_guessed = |by: Option<&Denier>, reason: &str| {
@@ -90,21 +87,26 @@ fn judge(tools: &Tools, target: &Target, next: Option<&[Value]>) -> Result<Verdi
     Ok(shortfall.map_or(verdict, denied))
 }
 
+/// A chart may bring the very object that lets its pods in.
+pub(super) fn changes_rules(objects: &[Value]) -> bool {
+    let rules = ["LimitRange", "PriorityClass", "ResourceQuota", "RuntimeClass", "PolicyException"];
+    objects.iter().any(|it| rules.contains(&objects::kind(it)))
+}
+
 /// The StatefulSet once these objects are deployed, as far as mqctl can tell.
 fn next_set(target: &Target, old: &Value, objects: &[Value]) -> Value {
-    let find = |kind, name: &Value| {
-        objects.iter().find(|it| objects::kind(it) == kind && it["metadata"]["name"] == *name)
+    let find = |kind, name: &str| {
+        objects.iter().find(|it| objects::kind(it) == kind && objects::name(it) == name)
     };
 
-    let Some(mut new) = find("StatefulSet", &old["metadata"]["name"]).cloned() else {
+    let Some(mut new) = find("StatefulSet", objects::name(old)).cloned() else {
         // Only the operator knows the whole pod.
         let mut new = old.clone();
-        let cluster = find(rabbitmq_cluster::KIND, &json!(target.release)).unwrap_or(&Value::Null);
+        let cluster = find(rabbitmq_cluster::KIND, &target.release);
+        let wanted = cluster.map_or(&Value::Null, |cluster| &cluster["spec"]);
         if let Some(broker) = new.pointer_mut("/spec/template/spec/containers/0") {
-            for key in
-                ["image", "resources"].into_iter().filter(|it| !cluster["spec"][it].is_null())
-            {
-                broker[key] = cluster["spec"][key].clone();
+            for key in ["image", "resources"].into_iter().filter(|it| !wanted[it].is_null()) {
+                broker[key] = wanted[key].clone();
             }
         }
         return new;
@@ -113,7 +115,7 @@ fn next_set(target: &Target, old: &Value, objects: &[Value]) -> Value {
     // The API server denies a pod whose service account Helm has yet to create.
     let current = &old["spec"]["template"]["spec"]["serviceAccountName"];
     if let Some(account) = new.pointer_mut("/spec/template/spec/serviceAccountName")
-        && find("ServiceAccount", account).is_some()
+        && account.as_str().is_some_and(|name| find("ServiceAccount", name).is_some())
     {
         account.clone_from(current);
     }

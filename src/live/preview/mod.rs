@@ -29,12 +29,13 @@ pub(crate) mod admission;
 pub(crate) mod chart_match;
 mod edits;
 mod field_path;
+pub(crate) mod hooks;
 mod install;
 pub(crate) mod profile_objects;
 mod public;
 pub(crate) mod quota;
 pub(crate) mod render;
-pub(super) mod validation;
+pub(crate) mod validation;
 
 /// The next revision of a release, before Helm creates it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

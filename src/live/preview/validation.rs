@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::field_path;
@@ -101,7 +102,7 @@ impl Validation {
         Self { rejection, unchecked, webhook_error, warnings: public.warnings, ..self }
     }
 
-    fn add_unchecked(&mut self, object: &Value, reason: &str) {
+    pub(super) fn add_unchecked(&mut self, object: &Value, reason: &str) {
         self.unchecked.entry(reason.to_owned()).or_default().insert(title(object));
     }
 }
@@ -227,7 +228,7 @@ impl Validator<'_> {
         Ok(has_dropped)
     }
 
-    fn judge(
+    pub(super) fn judge(
         &self,
         object: &Value,
         tried: Tried,
@@ -326,13 +327,18 @@ impl Validator<'_> {
     pub(super) fn uses_server_side_apply(&self) -> Result<bool> {
         if self.is_upgrade {
             let reply = self.tools.recall(&helm::metadata(self.target))?;
-            return Ok(
-                helm::parse_json::<Value>("helm get metadata", &reply)?["applyMethod"] == "ssa"
-            );
+            let metadata: ReleaseMetadata = helm::parse_json("helm get metadata", &reply)?;
+            return Ok(metadata.apply_method.as_deref() == Some("ssa"));
         }
         let is_helm_3 = self.tools.recall(&helm::version())?.stdout.starts_with("v3.");
         Ok(!is_helm_3 && !self.target.has_operator)
     }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReleaseMetadata {
+    apply_method: Option<String>,
 }
 
 /// Returns whether it removed any.

@@ -1,7 +1,10 @@
 //! Helm hooks in plans and in errors.
 
 use serde_json::{Value, json};
+use stand_in::status::recorded;
 
+use crate::fixtures::admission::deny_pods;
+use crate::fixtures::cluster::edit_object;
 use crate::fixtures::releases::DEPLOYED_MANIFEST;
 use crate::harness::world::{PROFILE, World};
 
@@ -116,4 +119,52 @@ fn an_error_of_helm_names_the_hook_that_did_not_complete() {
     let run = world.run(&["upgrade", "prodmq", "--yes"]);
     assert!(run.stderr.contains("a Helm hook did not complete: Job/tidy (pre-upgrade"), "{run}");
     assert!(run.stderr.contains("describe job/tidy"), "{run}");
+}
+
+/// The upgrade runs the Job `tidy`, but not the Job `undo`.
+fn with_complete_hooks() -> World {
+    let world = with_hooks(World::installed(), 2);
+    let hooks = [("tidy", "post-upgrade"), ("undo", "pre-rollback")].map(|(name, events)| {
+        let metadata = json!({"name": name, "annotations": {"helm.sh/hook": events}});
+        let job = json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata});
+        json!({"manifest": job.to_string()})
+    });
+    edit_object(&world, "next", |next| next["hooks"] = json!(hooks));
+    world
+}
+
+fn answer_creation(world: &World, hook: &str, case: &str) {
+    let pattern = format!(r#"*"name":"{hook}"*"#);
+    deny_pods(world, &[(pattern.as_str(), recorded(case).to_string().as_str())]);
+}
+
+#[test]
+fn an_invalid_hook_refuses_the_operation_that_runs_it() {
+    let world = with_complete_hooks();
+    answer_creation(&world, "undo", "invalid");
+    world.run(&["plan", "prodmq"]).assert_exit(0);
+
+    answer_creation(&world, "tidy", "invalid");
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(65);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("Job/tidy") && run.stderr.contains("containerPort"), "{run}");
+}
+
+#[test]
+fn a_hook_that_helm_recreates_is_accepted() {
+    let world = with_complete_hooks();
+    answer_creation(&world, "tidy", "already exists");
+    world.write("cluster/dry-run.Job", &recorded("immutable").to_string());
+
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert!(!run.output().contains("didn't check Job/tidy"), "{run}");
+}
+
+#[test]
+fn an_unchecked_hook_is_in_the_plan_with_its_reason() {
+    let world = with_complete_hooks();
+    answer_creation(&world, "tidy", "no permission");
+
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert!(run.output().contains("didn't check Job/tidy: you aren't allowed"), "{run}");
 }

@@ -1,12 +1,14 @@
 //! Manifests that are hard or impossible to read, and changes without a dry run.
 
+use serde_json::json;
+
 use super::refused;
 use super::same_data::replacing;
 use crate::fixtures::cluster::edit_object;
 use crate::fixtures::commands::UPGRADE;
 use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
 use crate::harness::objects;
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
 
 const CONFIRMED: [&str; 4] = ["upgrade", "prodmq", "--confirm", "prodmq"];
 const INVALID: &str = "---\na: b: c\n";
@@ -74,4 +76,23 @@ fn a_plan_without_a_preview_says_that_there_was_no_dry_run() {
 
     let run = world.run(&["plan", "prodmq"]);
     assert!(run.output().contains("the API server didn't check the chart's objects"), "{run}");
+}
+
+#[test]
+fn an_unreadable_first_revision_says_which_checks_did_not_run() {
+    let world = World::with_secrets();
+    world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
+    world.object(
+        "next",
+        &json!({"manifest": format!("{INVALID}{DEPLOYED_MANIFEST}"), "version": 1}),
+    );
+
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    for warning in [
+        "the API server didn't check the chart's objects",
+        "mqctl didn't check that the pods will be able to start",
+        "mqctl didn't check how this change affects clients",
+    ] {
+        assert!(run.output().contains(warning), "{run}");
+    }
 }
