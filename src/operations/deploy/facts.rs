@@ -14,6 +14,7 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::compatibility::Compatibility;
 use crate::diagnosis::forecast::drift::Difference;
 use crate::engine::{Caveat, Step};
+use crate::operations::credentials::bindings::changes::BindingChanges;
 use crate::text::Text;
 
 /// `DeployFacts::read` gathers them. The default is a cluster with nothing to report.
@@ -27,14 +28,12 @@ pub struct DeployFacts<'a> {
     pub(super) compatibility: Option<Compatibility>,
     pub(super) forecast: Vec<Finding>,
     pub(super) drift: Vec<Difference>,
-    /// Issues a certificate, if one is due.
-    pub(super) certificate: Option<Step>,
     /// Whether a broker is currently rejecting TLS logins.
     pub(super) fails_tls_login: bool,
     /// Creates the Secret that the chart leaves out, if it's missing.
     pub(super) chart_secret: Option<Step>,
-    /// Updates the applications' Secrets.
-    pub(super) bindings: Vec<Step>,
+    /// What has to change in the applications' Secrets.
+    pub(super) bindings: BindingChanges,
     /// Why those Secrets can't be updated. Only an outage makes that acceptable.
     pub(super) binding_problem: Option<String>,
     /// Why the external Service has to stay as it is, whatever the profile says.

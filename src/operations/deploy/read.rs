@@ -34,13 +34,12 @@ use crate::live::preview::{Validation, chart_match, require_accepted};
 use crate::live::state::{BrokerSet, Existence};
 use crate::live::{Live, config_edits, misread};
 use crate::operations::credentials::bindings::Bindings;
-use crate::operations::credentials::certificate;
+use crate::operations::credentials::bindings::changes::BindingChanges;
 use crate::operations::definitions::import;
 use crate::operations::expose::open_users;
 use crate::profile::Release;
 use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::system::parallel::both;
-use crate::system::timestamp::Timestamp;
 use crate::text::Text;
 use crate::ui::output;
 
@@ -58,7 +57,7 @@ impl<'a> DeployFacts<'a> {
         request: &ChangeRequest<'a>,
         mode: Mode,
     ) -> Result<Reading<'a>> {
-        let ChangeRequest { release, state, credentials, .. } = *request;
+        let ChangeRequest { release, credentials, .. } = *request;
         let profile = &release.profile;
 
         // Everything that doesn't depend on the next revision is read while Helm renders it.
@@ -102,11 +101,9 @@ impl<'a> DeployFacts<'a> {
         caveats.extend(load_balancers::check_address(request, &preview, held_address)?);
         caveats.extend(doubtful_passwords(request));
 
-        let now = Timestamp(request.now.as_second());
         let mut facts = Self {
             forecast: find_risks(request, &preview),
             drift: find_drift(context, request, next, file),
-            certificate: certificate::planner::issue_if_due(release, state, now)?,
             postponed_exposure: load_balancers::postponement(context, request),
             preview,
             scaling,
@@ -134,17 +131,17 @@ impl<'a> DeployFacts<'a> {
         let change = &self.change(request);
         let ChangeRequest { release, state, users, .. } = *request;
         let (tools, preview) = (&context.tools, &self.preview);
-        let issues_certificate = self.certificate.is_some();
+        let issues_certificate = planner::issue_certificate(request)?.is_some();
         let removes_brokers = self.scaling.is_some() && change.removes_brokers();
         let runs_helm = planner::runs_helm(change);
 
         let read_secrets = || {
             if change.awaits_chart() {
-                return (Ok(None), Ok(Vec::new()));
+                return (Ok(None), Ok(BindingChanges::default()));
             }
             both(
                 || chart_secret::create(tools, change, preview),
-                || Bindings { tools, release, state }.update_all(users, issues_certificate),
+                || Bindings { tools, release, state }.fetch_changes(users, issues_certificate),
             )
         };
         let ask_brokers = || {
@@ -171,7 +168,7 @@ impl<'a> DeployFacts<'a> {
 
         // A problem with a binding must not block a plan that may end an outage.
         match bindings {
-            Ok(steps) => self.bindings = steps,
+            Ok(changes) => self.bindings = changes,
             Err(error) if state.is_outage() => {
                 self.binding_problem = Some(error.downcast::<Failure>()?.message);
             }

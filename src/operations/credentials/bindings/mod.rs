@@ -8,21 +8,19 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 
-use crate::engine::{Danger, Step, Verb};
+use crate::engine::Step;
 use crate::error::code::ErrorCode;
 use crate::error::error_code_of;
-use crate::kube::annotations::BINDINGS;
-use crate::kube::kubectl;
-use crate::kube::op::Op;
 use crate::kube::tools::Tools;
 use crate::live::credentials::binding_secret::BindingSecret;
 use crate::live::credentials::users::UserState;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::users::{Binding, Passwords};
+use changes::{BindingChanges, Removal, Write, all, desired, recorded};
 use content::Content;
-use tasks::{DeleteBinding, WriteBinding};
 
+pub(crate) mod changes;
 pub(crate) mod content;
 mod tasks;
 
@@ -34,38 +32,29 @@ pub(crate) struct Bindings<'a> {
 }
 
 impl Bindings<'_> {
-    /// The steps for an install or upgrade.
+    /// What an install or upgrade has to change.
     ///
     /// # Errors
     /// A Secret belongs to someone else, or mqctl can't write it.
-    pub(crate) fn update_all(
+    pub(crate) fn fetch_changes(
         &self,
         users: Option<&UserState>,
         issues_certificate: bool,
-    ) -> Result<Vec<Step>> {
-        let mut steps = Vec::new();
+    ) -> Result<BindingChanges> {
+        let mut changes = BindingChanges::default();
         if let Some(users) = users {
-            let Some(passwords) = &users.passwords else { return Ok(steps) };
-            steps = self.write_all(passwords, issues_certificate)?;
+            let Some(passwords) = &users.passwords else { return Ok(changes) };
+            changes.writes = self.fetch_writes(passwords, issues_certificate)?;
         }
 
-        let mut remaining = self.all();
-        for binding in self.recorded().difference(&self.desired()) {
-            remaining.remove(binding);
-            let step = self.delete(binding)?.unwrap_or_else(|| {
-                Step::changes(
-                    Verb::FORGET,
-                    format!("Secret {binding}"),
-                    "it's gone or belongs to someone else",
-                )
-            });
-            steps.push(step.run(self.record(&remaining)));
+        for binding in recorded(self.state).difference(&desired(self.release)) {
+            changes.removals.push((binding.clone(), self.fetch_removal(binding)?));
         }
-        Ok(steps)
+        Ok(changes)
     }
 
-    fn write_all(&self, passwords: &Passwords, issues_certificate: bool) -> Result<Vec<Step>> {
-        let mut steps = Vec::new();
+    fn fetch_writes(&self, passwords: &Passwords, issues_certificate: bool) -> Result<Vec<Write>> {
+        let mut writes = Vec::new();
         for user in &self.release.profile.users {
             let Some(binding) = &user.binding else { continue };
             let content = Content::new(self.release, user, &passwords.by_user[&user.name]);
@@ -76,18 +65,18 @@ impl Bindings<'_> {
             if issues_certificate {
                 keys.insert(content::AUTHORITY);
             }
-            if !keys.is_empty() || !self.recorded().contains(binding) {
-                steps.push(self.write(&secret, content, &keys)?);
+            if !keys.is_empty() || !recorded(self.state).contains(binding) {
+                writes.push(self.check_write(&secret, content, &keys)?);
             }
         }
-        Ok(steps)
+        Ok(writes)
     }
 
     /// The steps that copy a renewed certificate's CA to each binding. `is_new` means that it may
     /// differ from the current CA.
     pub(crate) fn update_authority(&self, is_new: bool) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
-        for binding in self.recorded() {
+        for binding in recorded(self.state) {
             let secret = self.fetch(&binding)?;
             let content = Content::only_authority(self.release);
             let differs = is_new || !self.changed_keys(&secret, &content).is_empty();
@@ -101,7 +90,12 @@ impl Bindings<'_> {
     /// The steps for a purge. They must run before mqctl's Secret, which holds the list, is
     /// deleted.
     pub(crate) fn delete_all(&self) -> Result<Vec<Step>> {
-        self.all().iter().filter_map(|binding| self.delete(binding).transpose()).collect()
+        let mut steps = Vec::new();
+        for binding in &all(self.release, self.state) {
+            let removal = self.fetch_removal(binding)?;
+            steps.extend((removal != Removal::Gone).then(|| removal.step(binding)));
+        }
+        Ok(steps)
     }
 
     pub(crate) fn fetch(&self, binding: &Binding) -> Result<BindingSecret> {
@@ -123,74 +117,42 @@ impl Bindings<'_> {
         content: Content,
         keys: &BTreeSet<&str>,
     ) -> Result<Step> {
-        let binding = &secret.binding;
-        let effect = if secret.own().is_none() {
+        Ok(self.check_write(secret, content, keys)?.step(self.release, self.state))
+    }
+
+    fn check_write(
+        &self,
+        secret: &BindingSecret,
+        content: Content,
+        keys: &BTreeSet<&str>,
+    ) -> Result<Write> {
+        let binding = secret.binding.clone();
+        if secret.own().is_none() {
             let namespace = format!("namespace/{}", binding.namespace);
             if self.release.profile.restored.get(&namespace).is_none() {
                 secret.require_namespace(self.tools)?;
             }
             secret.require_permission(self.tools, "create")?;
-            format!("Anyone who can read Secrets in `{}` can use this login", binding.namespace)
-        } else if keys.is_empty() {
-            "The Secret is unchanged, but mqctl will keep it up to date from now on".to_owned()
-        } else {
+        } else if !keys.is_empty() {
             secret.require_permission(self.tools, "patch")?;
-            let keys: Vec<&str> = keys.iter().copied().collect();
-            format!("~ {} (mqctl won't restart any applications)", keys.join(", "))
-        };
-
-        let mut step =
-            Step::changes(Verb::WRITE, format!("Secret {binding}"), &content.description)
-                .effects(vec![effect]);
-        // Update the list first, so that an interruption can't leave an untracked Secret behind.
-        if !self.recorded().contains(binding) {
-            step = step.run(self.record(&self.all()));
         }
-        Ok(step.action(WriteBinding { binding: binding.clone(), content }))
+
+        let changed_keys = secret.own().map(|_| keys.iter().map(|&key| key.to_owned()).collect());
+        Ok(Write { binding, content: content.into(), changed_keys })
     }
 
-    /// Returns `None` if the release has no such Secret.
-    fn delete(&self, binding: &Binding) -> Result<Option<Step>> {
+    fn fetch_removal(&self, binding: &Binding) -> Result<Removal> {
         let secret = match self.fetch(binding) {
             // Deleting a namespace also revokes the user's permissions in it.
             Err(error) if error_code_of(&error) == Some(ErrorCode::Rights) => {
-                let detail = "you aren't allowed to read it, so it won't be deleted";
-                return Ok(Some(Step::changes(Verb::FORGET, format!("Secret {binding}"), detail)));
+                return Ok(Removal::Unreadable);
             }
             secret => secret?,
         };
         if secret.own().is_none() {
-            return Ok(None);
+            return Ok(Removal::Gone);
         }
         secret.require_permission(self.tools, "delete")?;
-
-        let detail = "pods that read it will no longer start";
-        let step = Step::destroys(
-            Danger::DeletesSecret,
-            Verb::DELETE,
-            format!("Secret {binding}"),
-            detail,
-        )
-        .action(DeleteBinding(binding.clone()));
-        Ok(Some(step))
-    }
-
-    fn desired(&self) -> BTreeSet<Binding> {
-        self.release.profile.users.iter().filter_map(|user| user.binding.clone()).collect()
-    }
-
-    fn recorded(&self) -> BTreeSet<Binding> {
-        let list = &self.state.secret_annotations.bindings;
-        list.iter().filter_map(|entry| Binding::parse(entry)).collect()
-    }
-
-    fn all(&self) -> BTreeSet<Binding> {
-        &self.desired() | &self.recorded()
-    }
-
-    fn record(&self, bindings: &BTreeSet<Binding>) -> Op {
-        let Release { target, names, .. } = self.release;
-        let list: Vec<String> = bindings.iter().map(ToString::to_string).collect();
-        kubectl::annotate_secret(target, &names.secret, BINDINGS, &list.join(","))
+        Ok(Removal::Delete)
     }
 }

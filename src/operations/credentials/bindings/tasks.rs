@@ -1,6 +1,8 @@
 //! Writes and deletes a binding's Secret. Both tasks recheck its owner, because the release's Lease
 //! doesn't keep other programs out of the application's namespace.
 
+use std::sync::Arc;
+
 use anyhow::Result;
 use serde_json::{Value, json};
 
@@ -23,7 +25,7 @@ use crate::system::process::StdinPart;
 #[derive(Debug)]
 pub(super) struct WriteBinding {
     pub(super) binding: Binding,
-    pub(super) content: Content,
+    pub(super) content: Arc<Content>,
 }
 
 impl WriteBinding {

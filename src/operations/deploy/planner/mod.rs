@@ -59,7 +59,7 @@ pub fn plan(request: &ChangeRequest<'_>, facts: &DeployFacts<'_>) -> Result<Depl
     preconditions::check_all(change)?;
 
     let DeployPlan { mut outline, mut phases } =
-        if change.awaits_chart() { before_chart(change, facts) } else { install(change, facts)? };
+        if change.awaits_chart() { before_chart(change, facts)? } else { install(change, facts)? };
 
     phases.add_caveats(facts.caveats.clone());
     if phases.impact().is_destructive() && phases.backup.is_none() {
@@ -79,7 +79,8 @@ pub fn plan(request: &ChangeRequest<'_>, facts: &DeployFacts<'_>) -> Result<Depl
 
 fn install(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Result<DeployPlan> {
     let ChangeRequest { release, state, .. } = *change.request;
-    let DeployFacts { scaling, certificate, .. } = facts;
+    let scaling = &facts.scaling;
+    let certificate = issue_certificate(change)?;
     let PendingDefinitions { pruning, late_import, kept_passwords, .. } = &facts.definitions;
 
     // The Secrets and the Helm release.
@@ -125,7 +126,7 @@ fn install(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Result<Deploy
         .or_else(|| late_import.clone());
     phases.configure.extend(scale::add_members(change, scaling.as_ref()));
     phases.configure.extend(users::write(change)?);
-    phases.configure.extend(facts.bindings.iter().cloned());
+    phases.configure.extend(facts.bindings.steps(release, state));
     phases.configure.extend(users::delete(change));
 
     // Steps that have to wait until all brokers are running the new revision.
@@ -147,7 +148,7 @@ fn install(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Result<Deploy
     if runs_helm {
         phases.trial.extend(trial::step(change, certificate.is_some()));
     }
-    let issue = Vec::from_iter(certificate.clone());
+    let issue = Vec::from_iter(certificate);
     phases.prepare = match settings_first {
         // The settings may need the certificate.
         Some(settings) => {
@@ -200,15 +201,11 @@ fn install(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Result<Deploy
 }
 
 /// Plans what must exist before another tool deploys the chart.
-fn before_chart(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> DeployPlan {
+fn before_chart(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Result<DeployPlan> {
+    let certificate = issue_certificate(change)?;
     let phases = Phases {
         create_secret: store_credentials::create_secret(change),
-        prepare: facts
-            .certificate
-            .iter()
-            .cloned()
-            .chain(store_credentials::store(change))
-            .collect(),
+        prepare: certificate.into_iter().chain(store_credentials::store(change)).collect(),
         ..Phases::default()
     };
 
@@ -225,7 +222,13 @@ fn before_chart(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> DeployPl
         ],
         ..outline(change, facts)
     };
-    DeployPlan { outline, phases }
+    Ok(DeployPlan { outline, phases })
+}
+
+/// `None` unless a certificate is due.
+pub(super) fn issue_certificate(request: &ChangeRequest<'_>) -> Result<Option<Step>> {
+    let now = Timestamp(request.now.as_second());
+    Ok(certificate::planner::issue_if_due(request.release, request.state, now)?)
 }
 
 fn outline(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Plan {
@@ -316,7 +319,7 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
 /// Warnings about the certificate, the bindings, the definitions and the external Service.
 fn feature_warnings(request: &ChangeRequest<'_>, facts: &DeployFacts<'_>) -> Vec<Text> {
     let mut warnings = Vec::new();
-    if facts.certificate.is_none() {
+    if matches!(issue_certificate(request), Ok(None)) {
         let now = Timestamp(request.now.as_second());
         warnings = certificate::planner::warnings(&request.release.profile, request.state, now);
     }

@@ -7,8 +7,10 @@ use crate::kube::objects::Manifest;
 use crate::live::Live;
 use crate::live::credentials::ResolvedCredentials;
 use crate::live::state::{ClusterState, Existence};
+use crate::operations::credentials::bindings::changes::Removal;
 use crate::operations::deploy::request::OptIns;
 use crate::profile;
+use crate::rabbitmq::users::Binding;
 use crate::system::secret::SecretStore;
 
 /// Plans a change to an empty namespace.
@@ -64,7 +66,7 @@ fn only_a_destructive_plan_saves_the_definitions() {
     let mut facts = DeployFacts::default();
     assert!(planned(&facts).phases.backup.is_none());
 
-    facts.bindings.push(Step::destroys(Danger::DeletesSecret, Verb::DELETE, "Secret a", ""));
+    facts.bindings.removals.push((Binding::parse("shop/orders").unwrap(), Removal::Delete));
     assert!(planned(&facts).phases.backup.is_some());
 }
 
