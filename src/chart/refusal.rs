@@ -24,9 +24,10 @@ const FIELDS: [(&[&str], Place); 14] = [
     (&["toleration"], Place::Tolerations),
 ];
 
-/// Returns advice such as ``change `values.resources` in the profile`` if the message mentions a
+/// Returns advice such as ``change `resources` in the profile`` if the message mentions a
 /// field that a value controls.
 pub(crate) fn values_to_change(message: &str, keys: ProfileKeys) -> Option<String> {
+    let keys = ProfileKeys { has_resources: keys.has_resources || keys.allows_resources, ..keys };
     let mut values: Vec<String> =
         places(message).map(|place| format!("`{}`", settings::name(keys, place))).collect();
     values.dedup();

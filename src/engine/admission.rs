@@ -74,7 +74,8 @@ impl Replacement {
                 return Err(denial(plan, &reason, plan.steps.iter().any(Step::deploys)).into());
             }
             Verdict::Denied(reason) | Verdict::Doubtful(reason) => {
-                plan.steps[self.step].needs_release_name = Some("the new pods may be denied");
+                plan.steps[self.step].needs_release_name =
+                    Some("this can leave a broker without a pod");
                 let risk = "a stopped broker may not come back, because its pod failed a dry run";
                 (risk.to_owned(), reason)
             }

@@ -1,7 +1,7 @@
 //! The chart and values that a release is running with. A recovery's Helm revisions start from
 //! these, because the profile may have edits that nobody has applied yet.
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use semver::Version;
 use serde_json::Value;
 
@@ -67,8 +67,7 @@ impl DeployedChart {
         chart.require_harmless_values(live.release(), secrets)?;
 
         let rendered = chart.render(context, live.release())?;
-        let changes = ManifestDiff::between(&manifest, &rendered.manifest)
-            .map_err(|unreadable| anyhow!("it {unreadable}"))?;
+        let changes = ManifestDiff::between(&manifest, &rendered.manifest)?;
         ensure!(
             changes.objects.is_empty(),
             "the chart has changed since it was deployed, or would generate new secrets"
@@ -81,8 +80,7 @@ impl DeployedChart {
             Approval::of(live.release()).concerns(context, Some(&review)).is_empty(),
             "the deployed revision has roles, bindings or other privileges that the profile doesn't"
         );
-        let objects =
-            RenderedRelease::parse(&manifest).map_err(|unreadable| anyhow!("it {unreadable}"))?;
+        let objects = RenderedRelease::parse(&manifest)?;
         require_same_brokers(live, &objects)?;
         Ok(chart)
     }

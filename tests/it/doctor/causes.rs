@@ -185,11 +185,11 @@ const REFUSALS: [(&str, &str); 22] = [
     ),
     (
         "exceeded quota: small, requested: limits.cpu=2, used: limits.cpu=4, limited: limits.cpu=5",
-        "`values.resources`",
+        "`resources`",
     ),
     ("exceeded quota: small, requested: pods=1, used: pods=2, limited: pods=2", "a larger quota"),
-    ("failed quota: small: must specify limits.cpu for: rabbitmq", "`values.resources`"),
-    ("maximum memory usage per Container is 768Mi, but limit is 1Gi", "`values.resources`"),
+    ("failed quota: small: must specify limits.cpu for: rabbitmq", "`resources`"),
+    ("maximum memory usage per Container is 768Mi, but limit is 1Gi", "`resources`"),
     (
         r#"violates PodSecurity "restricted:latest": allowPrivilegeEscalation != false (containers "start-gate", "rabbitmq" must set securityContext.allowPrivilegeEscalation=false), unrestricted capabilities (container "rabbitmq" must set securityContext.capabilities.drop=["ALL"]), runAsNonRoot != true (pod or container "rabbitmq" must set securityContext.runAsNonRoot=true), seccompProfile (pod or container "rabbitmq" must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost")"#,
         "`values.podSecurityContext`",
@@ -212,7 +212,7 @@ const REFUSALS: [(&str, &str); 22] = [
     ),
     (
         "ValidatingAdmissionPolicy 'limits' with binding 'limits' denied request: every container needs a CPU limit and a memory limit",
-        "`values.resources`",
+        "`resources`",
     ),
     (
         "ValidatingAdmissionPolicy 'root' with binding 'root' denied request: containers must use a read-only root file system",
@@ -304,5 +304,5 @@ fn install_suggests_a_value_after_a_policy_violation() {
         denied request: containers need a memory limit";
     world.respond("helm upgrade *", 1, "", words);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
-    assert!(run.stderr.contains("hint: change `values.resources` in the profile"), "{run}");
+    assert!(run.stderr.contains("hint: change `resources` in the profile"), "{run}");
 }

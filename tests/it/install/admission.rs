@@ -33,6 +33,10 @@ fn suggests_a_value_for_a_policy_that_rejects_pods() {
     world.object("namespace.rabbitmq", &crate::harness::objects::named("Namespace", "rabbitmq"));
     world.object("next", &rendered_revision("builtin"));
     let run = refused(&world, quota);
+    assert!(run.stderr.contains("hint: change `resources` in"), "{run}");
+    let values = "values: {resources: {limits: {memory: 2Gi}}}";
+    world.profile("prodmq", &format!("{PROFILE}{values}\n"));
+    let run = refused(&world, quota);
     assert!(run.stderr.contains("hint: change `values.resources` in"), "{run}");
     world.profile("prodmq", &format!("{PROFILE}resources: {{limits: {{memory: 2Gi}}}}\n"));
     let run = refused(&world, quota);

@@ -36,7 +36,7 @@ fn a_denied_pod_refuses_the_change_and_its_plan() {
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @r#"
     error: the API server would deny the brokers' new pods: pods "prodmq-0" is forbidden: maximum memory usage per Container is 768Mi, but limit is 1Gi; nothing was changed
-    hint: change `values.resources` in the profile, or ask an administrator to allow these pods
+    hint: change `resources` in the profile, or ask an administrator to allow these pods
     hint: correct the profile, then run the same command again
     see: mqctl explain ADMISSION
     "#);
