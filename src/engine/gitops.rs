@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::execution::Execution;
@@ -238,6 +239,24 @@ impl Task for Suspend {
     }
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ApplicationSet {
+    spec: ApplicationSetSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ApplicationSetSpec {
+    preserved_fields: PreservedFields,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PreservedFields {
+    annotations: Vec<String>,
+}
+
 /// Source: Argo CD documentation, `ApplicationSet`, "Preserving changes made to an Applications
 /// annotations and labels".
 fn preserve_suspension(run: &Execution<'_>, namespace: &str, name: &str) -> Text {
@@ -245,14 +264,13 @@ fn preserve_suspension(run: &Execution<'_>, namespace: &str, name: &str) -> Text
     let subject = format!("applicationsets.argoproj.io/{name}");
 
     // A patch replaces the whole list.
-    let Some(set) =
-        run.read(&kubectl::get(&target, std::slice::from_ref(&subject))).visible().pop()
-    else {
+    let found = run.read(&kubectl::get(&target, std::slice::from_ref(&subject)));
+    let Some(set) = found.typed::<ApplicationSet>().visible().pop() else {
         let annotations = SUSPENSION.join(" and ");
         return format!("have {annotations} added to its `preservedFields.annotations`").into();
     };
-    let existing = set["spec"]["preservedFields"]["annotations"].as_array().into_iter().flatten();
-    let others = existing.filter_map(Value::as_str).filter(|key| !SUSPENSION.contains(key));
+    let existing = set.spec.preserved_fields.annotations.iter().map(String::as_str);
+    let others = existing.filter(|key| !SUSPENSION.contains(key));
     let annotations: Vec<&str> = others.chain(SUSPENSION).collect();
 
     let patch = json!({"spec": {"preservedFields": {"annotations": annotations}}}).to_string();

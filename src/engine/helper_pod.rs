@@ -5,8 +5,10 @@
 
 use serde_json::{Map, Value, json};
 
+use super::pod_template::{Container, PodTemplate, Selecting, Spec, Whole, view};
 use crate::kube::kubectl;
 use crate::kube::kubectl::VOLUME_READER_LABEL;
+use crate::kube::objects::limit_range::LimitRange;
 use crate::kube::objects::pod::PodStatus;
 use crate::kube::objects::selector::Selector;
 use crate::kube::objects::{self, Kind, Metadata};
@@ -60,52 +62,44 @@ pub struct HelperPod<'a> {
 
 impl HelperPod<'_> {
     pub fn manifest(&self) -> Value {
-        let spec = self.pod_spec();
-        let mut pod = json!({
+        let brokers = PodTemplate::of_set(self.set).spec;
+        let broker = brokers.container(self.broker);
+
+        let spec = without_nulls(json!({
+            "restartPolicy": "Never",
+            "terminationGracePeriodSeconds": 0,
+            "activeDeadlineSeconds": self.lifetime(),
+            "automountServiceAccountToken": false,
+            "enableServiceLinks": false,
+            "imagePullSecrets": value_or(&brokers.image_pull_secrets, json!([])),
+            "tolerations": value_or(&brokers.tolerations, json!([])),
+            "securityContext": self.pod_security(&brokers, &broker),
+            "containers": [self.container(&broker)],
+            "volumes": [{
+                "name": "data",
+                "persistentVolumeClaim": {"claimName": self.claim, "readOnly": !self.writes},
+            }],
+            // Bypass the scheduler, which might pick a different node and never picks a cordoned
+            // one. It isn't needed to bind the PVC either: a `WaitForFirstConsumer` claim was bound
+            // before the broker's own pod was assigned to its node.
+            "nodeName": self.machine,
+            // The platform may allow the user ID only for this service account, and a quota may
+            // have room only for this priority class.
+            "serviceAccountName": brokers.service_account_name,
+            "priorityClassName": brokers.priority_class_name,
+            "hostUsers": brokers.host_users,
+        }));
+        json!({
             "apiVersion": "v1",
             "kind": "Pod",
             "metadata": {"name": self.name, "labels": self.labels()},
-            "spec": {
-                "restartPolicy": "Never",
-                "terminationGracePeriodSeconds": 0,
-                "activeDeadlineSeconds": self.lifetime(),
-                "automountServiceAccountToken": false,
-                "enableServiceLinks": false,
-                "imagePullSecrets": value_or(&spec["imagePullSecrets"], json!([])),
-                "tolerations": value_or(&spec["tolerations"], json!([])),
-                "securityContext": self.pod_security(),
-                "containers": [self.container()],
-                "volumes": [{
-                    "name": "data",
-                    "persistentVolumeClaim": {"claimName": self.claim, "readOnly": !self.writes},
-                }],
-            },
-        });
-
-        // Bypass the scheduler, which might pick a different node and never picks a cordoned one.
-        // It isn't needed to bind the PVC either: a `WaitForFirstConsumer` claim was bound before
-        // the broker's own pod was assigned to its node.
-        if let Some(node) = self.machine {
-            pod["spec"]["nodeName"] = json!(node);
-        }
-
-        // The platform may allow the user ID only for this service account, and a quota may have
-        // room only for this priority class.
-        for key in ["serviceAccountName", "priorityClassName", "hostUsers"] {
-            if !spec[key].is_null() {
-                pod["spec"][key] = spec[key].clone();
-            }
-        }
-        pod
+            "spec": spec,
+        })
     }
 
     /// Returns the pod's deadline in seconds, including time to start up.
     fn lifetime(&self) -> u32 {
         self.seconds + 70
-    }
-
-    fn pod_spec(&self) -> &Value {
-        &self.set["spec"]["template"]["spec"]
     }
 
     fn labels(&self) -> Map<String, Value> {
@@ -117,37 +111,31 @@ impl HelperPod<'_> {
     /// Copies the broker pods' security context. If it doesn't set a user, the image may start as
     /// root and drop to the broker's user later. The helper pod runs as that user from the start,
     /// because root without capabilities can't read the broker's files.
-    fn pod_security(&self) -> Value {
-        let pod_context = &self.pod_spec()["securityContext"];
-        let broker_context = &container(self.set, self.broker)["securityContext"];
-
-        let mut context = json!({});
-        if !sets_user(pod_context) && !sets_user(broker_context) {
-            context = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
-            if let Some(user) = self.user {
-                context["runAsUser"] = json!(user);
-                context["runAsGroup"] = json!(user);
-            }
-        }
+    fn pod_security(&self, brokers: &Whole<Spec>, broker: &Container) -> Value {
+        let needs_user =
+            !brokers.security_context.sets_user() && !broker.security_context.sets_user();
+        let user = self.user.filter(|_| needs_user);
 
         // A chart without `fsGroup` may store the Erlang cookie on the volume, and that file must
         // be accessible only to its owner. So only set a default `fsGroup` if there is no
         // StatefulSet.
-        if self.pod_spec().is_null()
-            && let Some(user) = self.user
-        {
-            context["fsGroup"] = json!(user);
-            context["fsGroupChangePolicy"] = json!("OnRootMismatch");
-        }
+        let volume_group = self.user.filter(|_| brokers.json.is_null());
 
-        for (key, value) in pod_context.as_object().into_iter().flatten() {
+        let mut context = without_nulls(json!({
+            "runAsNonRoot": needs_user.then_some(true),
+            "seccompProfile": needs_user.then(|| json!({"type": "RuntimeDefault"})),
+            "runAsUser": user,
+            "runAsGroup": user,
+            "fsGroup": volume_group,
+            "fsGroupChangePolicy": volume_group.map(|_| "OnRootMismatch"),
+        }));
+        for (key, value) in brokers.security_context.json.as_object().into_iter().flatten() {
             context[key] = value.clone();
         }
         context
     }
 
-    fn container(&self) -> Value {
-        let broker = container(self.set, self.broker);
+    fn container(&self, broker: &Container) -> Value {
         let seconds = self.seconds.to_string();
         let restricted = json!({
             "allowPrivilegeEscalation": false,
@@ -155,18 +143,24 @@ impl HelperPod<'_> {
             "capabilities": {"drop": ["ALL"]},
         });
 
-        let mut container = json!({
+        let requests = without_nulls(json!({
+            "cpu": "10m",
+            "memory": "64Mi",
+            "ephemeral-storage": broker.resources.requests.ephemeral_storage,
+        }));
+        let limits = without_nulls(json!({
+            "cpu": value_or(&broker.resources.limits.cpu, json!("500m")),
+            "memory": "256Mi",
+            "ephemeral-storage": broker.resources.limits.ephemeral_storage,
+        }));
+
+        without_nulls(json!({
             "name": CONTAINER,
-            "image": broker["image"].as_str().unwrap_or(self.image),
+            "image": broker.image.as_deref().unwrap_or(self.image),
+            "imagePullPolicy": broker.image_pull_policy,
             "command": ["sh", "-c", RUN_WITH_TIMEOUT, "reader", self.script, seconds],
-            "securityContext": value_or(&broker["securityContext"], restricted),
-            "resources": {
-                "requests": {"cpu": "10m", "memory": "64Mi"},
-                "limits": {
-                    "cpu": value_or(&broker["resources"]["limits"]["cpu"], json!("500m")),
-                    "memory": "256Mi",
-                },
-            },
+            "securityContext": value_or(&broker.security_context.json, restricted),
+            "resources": {"requests": requests, "limits": limits},
             // A policy may require both probes. Nothing listens on the port, so the pod never
             // becomes ready and gets no traffic. It exits before the first liveness probe.
             "livenessProbe": {
@@ -175,17 +169,7 @@ impl HelperPod<'_> {
             },
             "readinessProbe": {"tcpSocket": {"port": 5672}, "periodSeconds": 60},
             "volumeMounts": [{"name": "data", "mountPath": self.volume, "readOnly": !self.writes}],
-        });
-
-        if let Some(policy) = broker["imagePullPolicy"].as_str() {
-            container["imagePullPolicy"] = json!(policy);
-        }
-        for bound in ["requests", "limits"] {
-            if let Some(amount) = broker["resources"][bound].get("ephemeral-storage") {
-                container["resources"][bound]["ephemeral-storage"] = amount.clone();
-            }
-        }
-        container
+        }))
     }
 }
 
@@ -227,9 +211,10 @@ impl Stage {
 /// Copies the broker pods' labels, since a policy may require them. The StatefulSet's selector
 /// labels get another value.
 pub(crate) fn unselected_labels(target: &Target, set: &Value) -> Map<String, Value> {
+    let selected = &Selecting::of(set).selector.match_labels;
     let mut labels = broker_labels(target, set);
     for (key, value) in &mut labels {
-        if set["spec"]["selector"]["matchLabels"].get(key).is_some() {
+        if selected.contains_key(key) {
             *value = NOT_A_BROKER.into();
         }
     }
@@ -239,8 +224,7 @@ pub(crate) fn unselected_labels(target: &Target, set: &Value) -> Map<String, Val
 
 /// The broker pods' labels, except that nothing makes the pod look like a part of the chart.
 fn broker_labels(target: &Target, set: &Value) -> Map<String, Value> {
-    let labels = set["spec"]["template"]["metadata"]["labels"].as_object();
-    let mut labels = labels.cloned().unwrap_or_default();
+    let mut labels = PodTemplate::of_set(set).metadata.labels;
     labels.retain(|key, _| (key == INSTANCE || !is_tracking_key(key)) && !is_own_label(key));
 
     for key in [&*target.label, INSTANCE] {
@@ -288,60 +272,65 @@ pub(crate) fn isolate(pod: &mut Value, selecting: &[Value]) {
 
 /// Includes a StatefulSet's anti-affinity, which would keep the pod and a broker apart.
 fn selectors(object: &Value) -> Vec<Selector> {
-    let spec = &object["spec"];
+    let Selecting { selector, template } = Selecting::of(object);
     let own = match objects::kind(object) {
-        "Service" => json!({"matchLabels": spec["selector"]}),
-        _ => spec["selector"].clone(),
+        "Service" => json!({"matchLabels": selector.json}),
+        _ => selector.json,
     };
 
-    let rules = &spec["template"]["spec"]["affinity"]["podAntiAffinity"];
-    let rules = rules["requiredDuringSchedulingIgnoredDuringExecution"].as_array();
-    let all = rules.into_iter().flatten().map(|rule| &rule["labelSelector"]).chain([&own]);
+    let rules = &template.spec.affinity.pod_anti_affinity.required;
+    let all = rules.iter().map(|rule| &rule.label_selector).chain([&own]);
     all.filter_map(|selector| objects::parse(selector).ok()).collect()
 }
 
 /// Copies what policies often check, but what could keep the pod from running: an annotation may
 /// inject a sidecar, and the brokers' placement may be the very problem. `broker` is the name of
 /// their container.
-pub(crate) fn copy_checked_fields(pod: &mut Value, set: &Value, broker: &str, ranges: &[Value]) {
-    let brokers = &set["spec"]["template"]["spec"];
+pub(crate) fn copy_checked_fields(
+    pod: &mut Value,
+    set: &Value,
+    broker: &str,
+    ranges: &[LimitRange],
+) {
+    let brokers = PodTemplate::of_set(set).spec;
+    let is_helper =
+        PodTemplate::of(pod).spec.containers.first().is_some_and(|it| it.name == CONTAINER);
     pod["metadata"]["annotations"] = annotations(set).into();
 
     let spec = &mut pod["spec"];
     let own_affinity = spec["affinity"].take();
-    copy_placement(spec, brokers);
+    copy_placement(spec, &brokers.json);
     if !own_affinity.is_null() {
         spec["affinity"] = own_affinity;
     }
     for key in ["dnsConfig", "os", "topologySpreadConstraints"] {
-        spec[key] = brokers[key].clone();
+        spec[key] = brokers.json[key].clone();
     }
 
     // A trial broker already has the real containers.
-    let broker = container(set, broker);
-    if spec["containers"][0]["name"] != CONTAINER || broker.is_null() {
+    let broker = brokers.container(broker);
+    if !is_helper || broker.json.is_null() {
         return;
     }
     for container in spec["containers"].as_array_mut().into_iter().flatten() {
-        if !broker["startupProbe"].is_null() {
+        if !broker.startup_probe.is_null() {
             container["startupProbe"] =
                 json!({"exec": {"command": ["true"]}, "timeoutSeconds": 30});
         }
-        container["resources"] = small_resources(&broker["resources"], ranges);
+        container["resources"] = small_resources(&broker.resources.json, ranges);
     }
 }
 
 /// Sets the same requests and limits as the broker does, but keeps them as small as the
 /// `LimitRange`s allow. They're equal, which satisfies any ratio.
-fn small_resources(broker: &Value, ranges: &[Value]) -> Value {
+fn small_resources(broker: &Value, ranges: &[LimitRange]) -> Value {
     let mut resources = broker.clone();
     for (resource, small) in [("cpu", "250m"), ("memory", "256Mi")] {
         let amounts =
             ["limits", "requests"].map(|bound| objects::quantity(&broker[bound][resource]));
         let Some(of_broker) = amounts.into_iter().flatten().next() else { continue };
 
-        let rules = ranges.iter().filter_map(|range| range["spec"]["limits"].as_array()).flatten();
-        let minimums = rules.filter_map(|rule| objects::quantity(&rule["min"][resource]));
+        let minimums = ranges.iter().flat_map(|range| range.minimums(resource));
         let amount = minimums.chain(parse_thousandths(small)).max().unwrap_or(0).min(of_broker);
 
         for bound in ["limits", "requests"] {
@@ -355,8 +344,7 @@ fn small_resources(broker: &Value, ranges: &[Value]) -> Value {
 
 /// The broker pods' annotations, except for those that would be wrong on another pod.
 pub(crate) fn annotations(set: &Value) -> Map<String, Value> {
-    let annotations = set["spec"]["template"]["metadata"]["annotations"].as_object();
-    let mut annotations = annotations.cloned().unwrap_or_default();
+    let mut annotations = PodTemplate::of_set(set).metadata.annotations;
 
     // The API server rejects an AppArmor profile for a container that the pod doesn't have.
     annotations.retain(|key, _| !is_tracking_key(key) && !key.starts_with("container.apparmor."));
@@ -383,25 +371,28 @@ pub(crate) fn copy_placement(trial: &mut Value, next: &Value) {
     for key in ["nodeSelector", "runtimeClassName", "schedulerName"] {
         trial[key] = next[key].clone();
     }
-    trial["affinity"] = json!({"nodeAffinity": next["affinity"]["nodeAffinity"]});
+    trial["affinity"] = json!({"nodeAffinity": view::<Spec>(next).affinity.node_affinity});
 }
 
 /// Adds a container for each further image in the pod spec `next`.
 /// An image without a shell makes its container fail, but only after it has been pulled.
 pub(crate) fn add_other_images(trial: &mut Value, next: &Value) {
-    let mut containers = vec![trial["containers"][0].clone()];
+    let Some(first) = view::<Spec>(trial).containers.into_iter().next() else { return };
+    let mut images = vec![first.image.clone()];
+    let mut containers = vec![first.json.clone()];
 
-    let lists = [&next["initContainers"], &next["containers"]];
-    for other in lists.into_iter().filter_map(Value::as_array).flatten() {
-        if containers.iter().any(|known| known["image"] == other["image"]) {
+    let next: Spec = view(next);
+    for other in next.init_containers.iter().chain(&next.containers) {
+        if images.contains(&other.image) {
             continue;
         }
 
-        let mut container = containers[0].clone();
+        let mut container = first.json.clone();
         container["name"] = format!("{IMAGE_CONTAINER}{}", containers.len()).into();
-        container["image"] = other["image"].clone();
-        container["imagePullPolicy"] = other["imagePullPolicy"].clone();
+        container["image"] = json!(other.image);
+        container["imagePullPolicy"] = other.image_pull_policy.clone();
         containers.push(container);
+        images.push(other.image.clone());
     }
     trial["containers"] = containers.into();
 }
@@ -410,13 +401,17 @@ pub(crate) fn add_other_images(trial: &mut Value, next: &Value) {
 pub(crate) fn add_volume(pod: &mut Value, path: &str, volume: &Value) {
     let mounts = &mut pod["spec"]["containers"][0]["volumeMounts"];
     *mounts = json!([mounts[0], {"name": volume["name"], "mountPath": path}]);
-    pod["spec"]["volumes"] = json!([pod["spec"]["volumes"][0], volume]);
+
+    let volumes = &mut pod["spec"]["volumes"];
+    *volumes = json!([volumes[0], volume]);
 }
 
-/// Returns whether a security context determines the user, either by ID or by requiring a non-root
-/// image.
-fn sets_user(context: &Value) -> bool {
-    context["runAsUser"].is_u64() || context["runAsNonRoot"] == true
+/// Leaves out the object's own fields that have no value.
+fn without_nulls(mut object: Value) -> Value {
+    if let Some(fields) = object.as_object_mut() {
+        fields.retain(|_, field| !field.is_null());
+    }
+    object
 }
 
 /// Returns `value`, or `otherwise` if `value` is null or an empty object. The API server adds an

@@ -7,11 +7,13 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::execution::Execution;
+use super::pod_template::{PodTemplate, view};
 use super::{Plan, Task};
 use crate::chart::ResourceNames;
 use crate::engine::helper_pod;
 use crate::kube::kubectl;
-use crate::kube::objects::{self, Kind};
+use crate::kube::objects::pod::{Pod, Volume};
+use crate::kube::objects::{self, Kind, Metadata, VolumeClaim};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
@@ -49,7 +51,7 @@ fn adapt_with(tools: &Tools, plan: &Plan, set: &Value, mut pod: Value) -> Value 
         helper_pod::copy_label_values(&mut pod, target, set);
         helper_pod::isolate(&mut pod, &selecting);
     }
-    let limit_ranges = tools.read(&kubectl::list_all(target, "limitranges")).visible();
+    let limit_ranges = tools.api(target).list().visible();
     helper_pod::copy_checked_fields(&mut pod, set, &plan.names.container, &limit_ranges);
     if !is_denied(&pod) {
         return pod;
@@ -60,7 +62,7 @@ fn adapt_with(tools: &Tools, plan: &Plan, set: &Value, mut pod: Value) -> Value 
 
         // Unlike `nodeName`, the scheduler minds a node that was cordoned after the broker got there.
         let mut tolerant = pod.clone();
-        let mut tolerations = pod["spec"]["tolerations"].as_array().cloned().unwrap_or_default();
+        let mut tolerations: Vec<Value> = view(&PodTemplate::of(&pod).spec.tolerations);
         tolerations.push(json!({"operator": "Exists", "effect": "NoSchedule"}));
         tolerant["spec"]["tolerations"] = tolerations.into();
 
@@ -70,25 +72,33 @@ fn adapt_with(tools: &Tools, plan: &Plan, set: &Value, mut pod: Value) -> Value 
     }
 
     // This comes last, because with the brokers' priority, a trial broker may preempt other pods.
+    let own: Pod = objects::parse(&pod).unwrap_or_default();
     let mut last = pod.clone();
-    last["spec"]["priorityClassName"] =
-        set["spec"]["template"]["spec"]["priorityClassName"].clone();
-    if last["metadata"]["ownerReferences"].is_null() {
-        last["metadata"]["ownerReferences"] = owners(tools, plan, &pod).into();
+    last["spec"]["priorityClassName"] = PodTemplate::of_set(set).spec.priority_class_name.clone();
+    if own.metadata.owner_references.is_empty() {
+        last["metadata"]["ownerReferences"] = owners(tools, plan, &own).into();
     }
     if is_denied(&last) { pod } else { last }
 }
 
 /// A policy may ban pods without an owner. A claim outlasts the pods that mount it, whereas the
 /// StatefulSet may be deleted at any time.
-fn owners(tools: &Tools, plan: &Plan, pod: &Value) -> Vec<Value> {
-    let mounted = pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"].as_str();
-    let claim = mounted.or(plan.names.claims.first().map(String::as_str));
-    let subjects =
-        Vec::from_iter(claim.map(|name| Kind::PersistentVolumeClaim.named(name).to_string()));
+fn owners(tools: &Tools, plan: &Plan, pod: &Pod) -> Vec<Value> {
+    let mounted = pod.spec.volumes.first().and_then(Volume::claim);
+    let name = mounted.or(plan.names.claims.first().map(String::as_str));
 
-    let claims = tools.read(&kubectl::get(&plan.target, &subjects)).visible();
-    claims.iter().map(|claim| objects::reference_to("v1", "PersistentVolumeClaim", claim)).collect()
+    let claims = tools.api(&plan.target).get_all::<VolumeClaim>(name).visible();
+    claims
+        .iter()
+        .map(|claim| owner_reference(Kind::PersistentVolumeClaim, &claim.metadata))
+        .collect()
+}
+
+/// An object that doesn't exist yet gets a made-up UID, which only works in a dry run.
+pub(crate) fn owner_reference(kind: Kind, owner: &Metadata) -> Value {
+    let (api_version, _) = kind.location();
+    let uid = if owner.uid.is_empty() { "dry-run" } else { &owner.uid };
+    json!({"apiVersion": api_version, "kind": kind.as_str(), "name": owner.name, "uid": uid})
 }
 
 /// Creates a helper pod that was derived from the StatefulSet `set`.

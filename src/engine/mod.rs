@@ -78,6 +78,7 @@ pub(crate) mod outdated;
 mod ownership;
 pub(crate) mod page;
 mod plan_run;
+pub(crate) mod pod_template;
 pub(crate) mod regression;
 pub(crate) mod report;
 pub(crate) mod roll_call;

@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
+use crate::engine::pod_template::PodTemplate;
 use crate::engine::{Task, wait};
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
+use crate::kube::objects::job::Job;
 use crate::kube::objects::{self, Kind, ObjectName};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -29,6 +32,17 @@ pub(super) struct ImageTest {
     /// The job's current pod, which the cluster is known to admit.
     pub(super) pod_template: Value,
     pub(super) image: String,
+}
+
+#[derive(Deserialize)]
+struct VersionOutput {
+    versions: Versions,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Versions {
+    journal_format: u64,
 }
 
 impl Task for ImageTest {
@@ -59,9 +73,8 @@ impl ImageTest {
     fn fetch_format(&self, run: &Execution<'_>) -> Result<Option<u64>> {
         let target = &run.plan.target;
         run.require(self.create(target).command())?;
-        let job = run.read(&kubectl::get(target, &[job_name(target).to_string()])).require()?.pop();
-        let uid = job.as_ref().and_then(|job| job["metadata"]["uid"].as_str());
-        let selector = format!("controller-uid={}", uid.context("its Job is gone")?);
+        let job = run.context.tools.api(target).get::<Job>(&job_name(target).name).require()?;
+        let selector = format!("controller-uid={}", job.context("its Job is gone")?.metadata.uid);
 
         let limit = run.plan.short_timeout(LIMIT);
         let mut finished = None;
@@ -75,25 +88,26 @@ impl ImageTest {
 
         let in_job = Target { container: CONTAINER.to_owned(), ..target.clone() };
         let log = run.require(&kubectl::logs(&in_job, &pod, false))?;
-        let printed: Value = serde_json::from_str(&log.stdout).unwrap_or_default();
-        Ok(printed["versions"]["journalFormat"].as_u64())
+        let printed: Option<VersionOutput> = serde_json::from_str(&log.stdout).ok();
+        Ok(printed.map(|printed| printed.versions.journal_format))
     }
 
     /// The pod gets no credentials, and nothing but its admission settings from the old one. If
     /// mqctl is killed, Kubernetes removes it.
     fn create(&self, target: &Target) -> Op {
-        let old = &self.pod_template["spec"];
+        let old = PodTemplate::of(&self.pod_template).spec;
+        let container = old.containers.first().cloned().unwrap_or_default();
         let spec = json!({
             "restartPolicy": "Never",
             "automountServiceAccountToken": false,
-            "imagePullSecrets": old["imagePullSecrets"],
-            "securityContext": old["securityContext"],
+            "imagePullSecrets": old.image_pull_secrets,
+            "securityContext": old.security_context.json,
             "containers": [{
                 "name": CONTAINER,
                 "image": self.image,
                 "command": ["mqctl", "version", "--output=json"],
-                "resources": old["containers"][0]["resources"],
-                "securityContext": old["containers"][0]["securityContext"],
+                "resources": container.resources.json,
+                "securityContext": container.security_context.json,
             }],
         });
 

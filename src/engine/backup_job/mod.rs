@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::{LeaseRequest, Plan, Step, StepId, Verb, backlog};
 use crate::context::Context;
 use crate::context::operation::OperationKind;
+use crate::engine::pod_template::PodTemplate;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
@@ -47,7 +48,8 @@ impl UnprovenJob {
 
     /// Whether a deploy removes the job, or gives it another image.
     fn is_replaced_by_deploy(&self) -> bool {
-        let current = self.pod_template["spec"]["containers"][0]["image"].as_str();
+        let pod = PodTemplate::of(&self.pod_template).spec;
+        let current = pod.containers.first().and_then(|container| container.image.as_deref());
         self.next_image.as_deref().is_none_or(|next| current.is_some_and(|it| it != next))
     }
 }

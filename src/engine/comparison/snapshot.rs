@@ -3,12 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use serde::de::DeserializeOwned;
-
 use crate::context::Context;
 use crate::engine::Plan;
-use crate::kube::kubectl;
-use crate::kube::objects::Kind;
+use crate::kube::api::Api;
+use crate::kube::objects::Resource;
 use crate::kube::objects::pod::{Pod, Volume};
 use crate::kube::read::Objects;
 use crate::live::state::VolumeClaim;
@@ -44,10 +42,10 @@ impl DataSnapshot {
 
         // The profile may specify fewer brokers than the release has, so list the claims and pods
         // instead of getting them by name.
-        let list = |kind| kubectl::list_all(target, kind);
+        let api = context.tools.api(target);
         let (listed_claims, listed_pods) = parallel::both(
-            || context.tools.read(&list("persistentvolumeclaims")),
-            || context.tools.read(&list("pods").with_labels(&target.broker_selector)),
+            || api.list::<VolumeClaim>(),
+            || api.select::<Pod>(&target.broker_selector),
         );
 
         let seen = earlier.iter().flat_map(|it| it.claims()).map(|it| it.metadata.name.clone());
@@ -55,10 +53,8 @@ impl DataSnapshot {
             [] => names.claims.clone(),
             _ => Vec::from_iter(seen.collect::<BTreeSet<_>>()),
         };
-        let mut claims: Result<Vec<VolumeClaim>, _> =
-            list_or_get(context, plan, listed_claims, Kind::PersistentVolumeClaim, &known);
-        let mut pods: Result<Vec<Pod>, _> =
-            list_or_get(context, plan, listed_pods, Kind::Pod, &names.pods);
+        let mut claims = list_or_get(api, listed_claims, &known);
+        let mut pods = list_or_get(api, listed_pods, &names.pods);
 
         if let Ok(pods) = &mut pods {
             pods.retain(|pod| names.is_broker_pod(&pod.metadata.name));
@@ -116,18 +112,12 @@ impl DataSnapshot {
 
 /// Returns the listed objects. A user who isn't allowed to list them may still be able to get them
 /// by name.
-fn list_or_get<T: DeserializeOwned>(
-    context: &Context,
-    plan: &Plan,
-    list: Objects,
-    kind: Kind,
+fn list_or_get<T: Resource>(
+    api: Api<'_>,
+    list: Objects<T>,
     names: &[String],
 ) -> Result<Vec<T>, String> {
-    let by_name = |_| {
-        let names: Vec<_> = names.iter().map(|name| kind.named(name).to_string()).collect();
-        context.tools.read(&kubectl::get(&plan.target, &names)).parse()
-    };
-    list.parse().or_else(by_name).map_err(|failure| failure.message)
+    list.require().or_else(|_| api.get_all(names).require()).map_err(|failure| failure.message)
 }
 
 /// Queries the brokers in turn until one speaks for the majority. A broker that started with a

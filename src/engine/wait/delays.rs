@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::milestones::update_for;
 use crate::diagnosis::symptoms::{self, Observed, Symptom};
 use crate::engine::execution::Execution;
-use crate::kube::kubectl;
+use crate::kube::objects::Event;
 use crate::live::redactor::Redactor;
 use crate::live::state::{BrokerPod, PodState};
 use crate::rabbitmq::log::Logs;
@@ -85,7 +85,7 @@ pub(super) fn fetch_symptoms(
     };
 
     // The other symptoms are still worth showing to a user who can't read events.
-    let events = run.read(&kubectl::list_all(target, "events")).parse();
+    let events = tools.api(target).list::<Event>().require();
     let (mut pod, mut events) = (pod.clone(), events.unwrap_or_default());
     symptoms::redact_messages([&mut pod], &mut events, redact);
 

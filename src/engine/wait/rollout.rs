@@ -7,6 +7,7 @@ use anyhow::Result;
 use super::fetch_objects;
 use crate::engine::Plan;
 use crate::engine::execution::Execution;
+use crate::kube::objects::Event;
 use crate::kube::{kubectl, objects};
 use crate::live::MAX_BROKERS;
 use crate::live::logs::LogReader;
@@ -66,7 +67,7 @@ impl Rollout {
         // Most pods get their container between two polls, so only read the events if one didn't.
         let lacked_container = last.is_some_and(|last| last.pods.iter().any(lacks_container));
         if lacked_container && pods.iter().any(lacks_container) {
-            explain_by_events(run, &mut pods)?;
+            explain_by_events(run, &mut pods);
         }
         Ok(Some(Self { stateful_set, pods, logs }))
     }
@@ -84,9 +85,8 @@ fn lacks_container(pod: &BrokerPod) -> bool {
 /// Uses events to explain why pods aren't starting. A pod with no container yet gets its latest
 /// event, such as an image pull or a missing volume. A pod that the API server rejected gets the
 /// reason, such as a quota or a policy.
-fn explain_by_events(run: &Execution<'_>, pods: &mut [BrokerPod]) -> Result<()> {
-    let listed = run.read(&kubectl::list_all(&run.plan.target, "events")).visible();
-    let events = objects::read_all(&listed)?;
+fn explain_by_events(run: &Execution<'_>, pods: &mut [BrokerPod]) {
+    let events: Vec<Event> = run.context.tools.api(&run.plan.target).list().visible();
 
     for pod in pods {
         let state = match pod.state {
@@ -100,5 +100,4 @@ fn explain_by_events(run: &Execution<'_>, pods: &mut [BrokerPod]) -> Result<()> 
             pod.state = state;
         }
     }
-    Ok(())
 }

@@ -187,6 +187,7 @@ pub struct VolumeMount {
     pub name: String,
     mount_path: String,
     pub sub_path: Option<String>,
+    pub read_only: bool,
 }
 
 impl VolumeMount {

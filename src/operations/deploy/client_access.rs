@@ -11,6 +11,7 @@ use crate::chart;
 use crate::context::Context;
 use crate::diagnosis::forecast::compatibility::removals;
 use crate::diagnosis::forecast::ports::{self, ClosedPort};
+use crate::engine::pod_template::PodTemplate;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::manifest_diff::ChangeKind;
 use crate::kube::objects::Metadata;
@@ -118,14 +119,13 @@ fn read_revisions(
 }
 
 /// Everything in a revision that decides where connections go, apart from the listeners.
-fn path_fields<'a>(release: &Release, revision: &'a RenderedRelease) -> Vec<&'a Value> {
+fn path_fields(release: &Release, revision: &RenderedRelease) -> Vec<Value> {
     let objects = revision.of_kind("Service").chain(revision.of_kind("NetworkPolicy"));
-    let template = &revision.stateful_set_manifest(release)["spec"]["template"];
-    let containers = template["spec"]["containers"].as_array().into_iter().flatten();
+    let template = PodTemplate::of_set(revision.stateful_set_manifest(release));
 
-    let mut fields = vec![&template["metadata"]["labels"]];
-    fields.extend(objects.map(|object| &object["spec"]));
-    fields.extend(containers.map(|container| &container["ports"]));
+    let mut fields = vec![template.metadata.labels.into()];
+    fields.extend(objects.map(|object| object["spec"].clone()));
+    fields.extend(template.spec.containers.iter().map(|container| container.ports.clone()));
     fields
 }
 
@@ -246,7 +246,7 @@ fn future_labels(profile: &Profile, objects: &[Value], set: &str) -> BTreeMap<St
     let rendered = rendered_stateful_set(objects, set);
     let labels = rendered.map_or_else(
         || profile.pod_labels(),
-        |set| set["spec"]["template"]["metadata"]["labels"].clone(),
+        |set| PodTemplate::of_set(&set).metadata.labels.into(),
     );
     serde_json::from_value(labels).unwrap_or_default()
 }

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 use super::release_change::ReleaseChange;
-use crate::engine::helper_pod::container;
+use crate::engine::pod_template::PodTemplate;
+use crate::kube::objects;
+use crate::kube::objects::container::Container;
 use crate::live::journal::RecordedChange;
 use crate::profile::{self, record};
 use crate::system::secret::in_values::MASK;
@@ -28,7 +30,8 @@ pub(super) fn of(change: &ReleaseChange<'_>) -> Vec<RecordedChange> {
 
     // If the old profile didn't set resources, compare against the ones that the chart chose.
     if let Some(set) = &change.state.stateful_set {
-        let running = container(&set.manifest, &change.release.names.container);
+        let running =
+            PodTemplate::of_set(&set.manifest).spec.container(&change.release.names.container).json;
         for path in new.keys().filter(|path| path[0] == "resources") {
             if let Some(value) = running.pointer(&format!("/{}", path.join("/"))) {
                 old.entry(path.clone()).or_insert_with(|| entries(value));
@@ -138,11 +141,11 @@ pub(super) fn ports(change: &ReleaseChange<'_>) -> Vec<Text> {
 
     let Some(live) = &change.state.stateful_set else { return Vec::new() };
     let [old, new] = [&live.manifest, change.next_stateful_set()].map(|set| {
-        let ports =
-            container(set, &release.names.container)["ports"].as_array().into_iter().flatten();
-        ports.filter_map(|port| port["containerPort"].as_u64()).collect::<BTreeSet<_>>()
+        let broker = PodTemplate::of_set(set).spec.container(&release.names.container);
+        let broker: Container = objects::parse(&broker.json).unwrap_or_default();
+        broker.declared_ports().map(|(_, number)| number).collect::<BTreeSet<_>>()
     });
-    let describe = |style: Style, sign: char, ports: Vec<&u64>| {
+    let describe = |style: Style, sign: char, ports: Vec<&u16>| {
         let noun = if ports.len() == 1 { "port" } else { "ports" };
         let numbers: Vec<String> = ports.iter().map(ToString::to_string).collect();
         (!ports.is_empty()).then(|| style.text(format!("{sign} {noun} {}", numbers.join(", "))))

@@ -42,6 +42,8 @@ pub(crate) fn update(release: &Release, state: &ClusterState) -> Option<Step> {
 }
 
 /// This is bookkeeping that a plan doesn't show, so it takes a single request instead of a process.
+/// Its operation is the equivalent command, which gives the engine the permission and the owner to
+/// check.
 #[derive(Debug)]
 struct RecordProfile {
     patch: Value,

@@ -3,8 +3,6 @@
 use super::manifests::Revision;
 use crate::engine::Plan;
 use crate::engine::execution::Execution;
-use crate::kube::objects;
-use crate::kube::objects::pod::PodSpec;
 use crate::live::redactor::Redactor;
 use crate::profile::{Layers, Profile};
 use crate::rabbitmq::log::events;
@@ -69,7 +67,7 @@ pub(super) fn profile_lines(profile: &Profile, plan: &Plan, reasons: &[String]) 
 
 /// RabbitMQ quotes the values that it rejects, and a failed listener's options.
 pub(super) fn redact(run: &Execution<'_>, revision: &Revision, text: &str) -> String {
-    let pod: PodSpec = objects::parse(revision.spec()).unwrap_or_default();
+    let pod = revision.pod().unwrap_or_default();
     let mut redactor =
         Redactor::fetch(&run.context.tools, &run.plan.target, [&pod], [&*run.secrets]);
 

@@ -1,9 +1,12 @@
 //! Keeps a trial broker away from live data, peers and other brokers' queues.
 
 use anyhow::{Result, bail, ensure};
+use serde_json::{Value, json};
 
-use super::manifests::{Revision, items, without_contacts};
+use super::manifests::{Revision, without_contacts};
 use crate::chart::ResourceNames;
+use crate::kube::objects::container::{Container, SecretSource, VolumeMount};
+use crate::kube::objects::pod::PodSpec;
 use crate::rabbitmq::plugins;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::{conf, erlang};
@@ -24,14 +27,17 @@ pub(super) fn require(
     names: &ResourceNames,
     secrets: &SecretStore,
 ) -> Result<()> {
-    require_own_volumes(revision)?;
+    let pod = revision.pod()?;
+    let broker = &pod.container(&revision.broker().name).cloned().unwrap_or_default();
+    require_own_volumes(revision, &pod, broker)?;
     ensure!(
-        !has_other_files(revision),
+        !has_other_files(revision, broker),
         "the brokers may read configuration from outside the chart"
     );
 
     let advanced = erlang::without_comments(revision.file("advanced.config"));
-    let terms = secrets.fill_json(&format!("{advanced} {}", revision.broker()["env"]))?;
+    let env: Value = revision.broker().env.iter().map(|it| it.json.clone()).collect();
+    let terms = secrets.fill_json(&format!("{advanced} {env}"))?;
     if let Some(word) = CONTACT_TERMS.iter().find(|word| terms.contains(**word)) {
         bail!("`{word}` in the Erlang settings could make it contact other brokers");
     }
@@ -57,41 +63,40 @@ pub(super) fn require_no_cookie(
     let cookie = secrets.get(SecretKind::ErlangCookie);
     let has_value = cookie.is_some_and(|cookie| manifest.contains(cookie.reveal()));
 
-    let volume = items(&revision.spec()["volumes"]).find(|it| it["name"] == "credentials");
+    let pod = revision.pod()?;
+    let volume = pod.volumes.iter().find(|it| it.name == "credentials");
     let has_reference = volume.is_some_and(|volume| {
-        let name = &volume["secret"]["secretName"];
+        let name = json!(volume.secret.as_ref().map(SecretSource::name));
         ["name", "secretName"].iter().any(|key| manifest.contains(&format!("\"{key}\":{name}")))
     });
     ensure!(!has_value && !has_reference, "it would have access to the live credentials");
     Ok(())
 }
 
-fn require_own_volumes(revision: &Revision) -> Result<()> {
-    for volume in items(&revision.spec()["volumes"]) {
-        let name = volume["name"].as_str().unwrap_or_default();
-        let is_harmless = HARMLESS_VOLUMES.iter().any(|kind| volume.get(kind).is_some());
-        ensure!(is_harmless, "volume `{name}` may hold live data");
+fn require_own_volumes(revision: &Revision, pod: &PodSpec, broker: &Container) -> Result<()> {
+    for volume in &revision.spec().volumes {
+        let name = &volume.name;
+        let is_kind = |kind: &str| volume.json.get(kind).is_some();
+        ensure!(HARMLESS_VOLUMES.into_iter().any(is_kind), "volume `{name}` may hold live data");
 
-        let mut mounts = revision.sidecars().flat_map(|sidecar| items(&sidecar["volumeMounts"]));
-        let is_written = volume.get("emptyDir").is_some()
-            && mounts.any(|mount| mount["name"] == name && mount["readOnly"] != true);
-        let is_read = items(&revision.broker()["volumeMounts"]).any(|it| it["name"] == name);
+        let sidecars = pod.long_running_containers().filter(|it| it.name != broker.name);
+        let mut mounts = sidecars.flat_map(|sidecar| &sidecar.volume_mounts);
+        let is_written = is_kind("emptyDir") && mounts.any(|it| it.name == *name && !it.read_only);
+        let is_read = broker.volume_mounts.iter().any(|it| it.name == *name);
         ensure!(!(is_written && is_read), "it may need a sidecar's files in volume `{name}`");
     }
     Ok(())
 }
 
 /// Whether the broker may read configuration that mqctl can't inspect.
-fn has_other_files(revision: &Revision) -> bool {
-    let broker = revision.broker();
+fn has_other_files(revision: &Revision, broker: &Container) -> bool {
     let is_foreign = |path: &str| !path.starts_with("/mqctl/");
 
-    let mut mounts = items(&broker["volumeMounts"])
-        .filter(|it| it["name"] != "config")
-        .filter_map(|it| it["mountPath"].as_str());
-    let by_mount = mounts.any(|path| path.starts_with("/etc/rabbitmq/") && path.contains("conf"));
-    let by_variable = items(&broker["env"]).any(|variable| {
-        let [name, value] = ["name", "value"].map(|key| variable[key].as_str().unwrap_or_default());
+    let mounts = broker.volume_mounts.iter().filter(|it| it.name != "config");
+    let mut paths = mounts.map(VolumeMount::path);
+    let by_mount = paths.any(|path| path.starts_with("/etc/rabbitmq/") && path.contains("conf"));
+    let by_variable = broker.env.iter().any(|variable| {
+        let (name, value) = (&variable.name, variable.value().unwrap_or_default());
         let is_file = name.starts_with("RABBITMQ_") && name.contains("CONF");
         (is_file && is_foreign(value)) || value.split("-config ").skip(1).any(is_foreign)
     });
@@ -101,5 +106,5 @@ fn has_other_files(revision: &Revision) -> bool {
     // `envFrom` could name a file too. That's rare, so it only counts if messages are at stake.
     let moves_messages = revision.plugins().iter().any(|plugin| plugins::starts_links(plugin));
 
-    by_mount || by_variable || by_include || (broker["envFrom"].is_array() && moves_messages)
+    by_mount || by_variable || by_include || (!broker.env_from.is_empty() && moves_messages)
 }

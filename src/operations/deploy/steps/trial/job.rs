@@ -3,16 +3,18 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::isolation;
 use super::manifests::{LABEL, Revision, USERNAME};
 use super::verdict::{BootVerdict, Watch};
 use crate::engine::execution::Execution;
-use crate::engine::helper_pods;
+use crate::engine::helper_pods::{self, owner_reference};
+use crate::engine::pod_template::PodTemplate;
 use crate::kube::kubectl;
-use crate::kube::objects::{self, Kind, ObjectName};
+use crate::kube::objects::job::Job;
+use crate::kube::objects::{self, Kind, Metadata, ObjectName};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::operations::credentials::certificate;
@@ -72,8 +74,8 @@ pub(super) fn boot_and_inspect(
 /// Leaves someone else's Job of the same name alone.
 fn remove(run: &Execution<'_>) -> Result<()> {
     let target = &run.plan.target;
-    let jobs = run.read(&kubectl::get(target, &[job_name(target).to_string()])).require()?;
-    if jobs.iter().any(|job| job["metadata"]["labels"][LABEL].is_string()) {
+    let job = run.context.tools.api(target).get::<Job>(&job_name(target).name).require()?;
+    if job.is_some_and(|job| job.metadata.label(LABEL).is_some()) {
         run.require(&delete(target))?;
     }
     Ok(())
@@ -103,13 +105,22 @@ fn start_and_watch(run: &Execution<'_>, revision: &Revision) -> Result<BootVerdi
             "template": admitted_template(run, revision, &id, &secret_name),
         },
     });
+    let password = Secret::generate()?;
+    let mut files = revision.trial_files();
+    files.extend([
+        ("username", USERNAME.to_owned()),
+        ("password", password.reveal().to_owned()),
+        ("erlang-cookie", Secret::generate()?.reveal().to_owned()),
+    ]);
+    let mut credentials = SecretStore::default();
+    credentials.insert(SecretKind::Password, password);
+
     let mut secret = json!({
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": {"name": secret_name, "labels": labels},
-        "stringData": revision.trial_files(),
+        "stringData": files,
     });
-    let credentials = add_credentials(&mut secret["stringData"])?;
     if let Some(names) = &revision.certificate_names {
         secret["data"] = certificate::throwaway(run, names)?;
     }
@@ -118,39 +129,23 @@ fn start_and_watch(run: &Execution<'_>, revision: &Revision) -> Result<BootVerdi
 
     // The Job comes first, so that the Secret never exists without an owner.
     remove(run)?;
-    let created = create(run, &job)?;
-    let uid = created["metadata"]["uid"].as_str().context("the Job has no UID")?;
-    secret["metadata"]["ownerReferences"] =
-        json!([objects::reference_to("batch/v1", "Job", &created)]);
+    let created = objects::read::<Job>(&create(run, &job)?).unwrap_or_default().metadata;
+    ensure!(!created.uid.is_empty(), "the Job has no UID");
+    secret["metadata"]["ownerReferences"] = json!([owner_reference(Kind::Job, &created)]);
     create(run, &secret)?;
 
-    Watch { run, revision, credentials: &credentials, id: &id, job_uid: uid }.verdict(limit)
+    Watch { run, revision, credentials: &credentials, id: &id, job_uid: &created.uid }
+        .verdict(limit)
 }
 
 fn admitted_template(run: &Execution<'_>, revision: &Revision, id: &str, secret: &str) -> Value {
     let target = &run.plan.target;
-    let job = json!({"metadata": {"name": job_name(target).name}});
+    let job = Metadata { name: job_name(target).name, ..Metadata::default() };
+    let pod = revision.trial_pod(target, id, secret, &owner_reference(Kind::Job, &job));
 
-    let mut pod = revision.trial_pod(target, id, secret);
-    pod["apiVersion"] = "v1".into();
-    pod["kind"] = "Pod".into();
-    pod["metadata"]["name"] = secret.into();
-    pod["metadata"]["ownerReferences"] = json!([objects::reference_to("batch/v1", "Job", &job)]);
-
-    let pod = helper_pods::adapt(run, &revision.set, pod);
-    let (labels, annotations) = (&pod["metadata"]["labels"], &pod["metadata"]["annotations"]);
-    json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": pod["spec"]})
-}
-
-fn add_credentials(files: &mut Value) -> Result<SecretStore> {
-    let password = Secret::generate()?;
-    files["username"] = USERNAME.into();
-    files["password"] = password.reveal().into();
-    files["erlang-cookie"] = Secret::generate()?.reveal().into();
-
-    let mut credentials = SecretStore::default();
-    credentials.insert(SecretKind::Password, password);
-    Ok(credentials)
+    let PodTemplate { metadata, spec } =
+        PodTemplate::of(&helper_pods::adapt(run, &revision.set, pod));
+    json!({"metadata": metadata, "spec": spec.json})
 }
 
 fn create(run: &Execution<'_>, object: &Value) -> Result<Value> {

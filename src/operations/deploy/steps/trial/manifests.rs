@@ -3,10 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use crate::engine::helper_pod;
+use crate::engine::pod_template::{Container, PodTemplate, Spec, Variable, Volume, Whole};
 use crate::kube::objects;
+use crate::kube::objects::pod::PodSpec;
 use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::rabbitmq::plugins;
@@ -33,6 +36,7 @@ const CONTACT_SETTINGS: [&str; 6] = [
 #[derive(Clone)]
 pub(super) struct Revision {
     pub(super) set: Value,
+    spec: Whole<Spec>,
     config_maps: Vec<Value>,
     container: String,
     /// Set if the deploy has yet to generate the certificate for these names.
@@ -51,8 +55,10 @@ impl fmt::Debug for Revision {
 impl Revision {
     pub(super) fn new(release: &Release, objects: &[Value]) -> Option<Self> {
         let of_kind = |kind| objects.iter().filter(move |object| objects::kind(object) == kind);
+        let set = of_kind("StatefulSet").next()?;
         Some(Self {
-            set: of_kind("StatefulSet").next()?.clone(),
+            set: set.clone(),
+            spec: PodTemplate::of_set(set).spec,
             config_maps: of_kind("ConfigMap").cloned().collect(),
             container: release.names.container.clone(),
             certificate_names: None,
@@ -68,34 +74,42 @@ impl Revision {
                 container["image"] = image.into();
             }
         }
+        other.spec = PodTemplate::of_set(&other.set).spec;
         other
     }
 
-    pub(super) fn spec(&self) -> &Value {
-        &self.set["spec"]["template"]["spec"]
+    pub(super) fn spec(&self) -> &Whole<Spec> {
+        &self.spec
+    }
+
+    /// # Errors
+    /// A field has the wrong type. The error omits serde's message, which could quote a secret.
+    pub(super) fn pod(&self) -> Result<PodSpec> {
+        objects::parse(&self.spec.json).ok().context("a field of its pod has an unexpected type")
     }
 
     /// The fields that decide which nodes may run the pod.
     pub(super) fn placement(&self) -> Value {
-        let mut placement = json!({"tolerations": self.spec()["tolerations"]});
-        helper_pod::copy_placement(&mut placement, self.spec());
+        let mut placement = json!({"tolerations": self.spec.tolerations});
+        helper_pod::copy_placement(&mut placement, &self.spec.json);
 
         // The API server fills this in, so it would always look like a change.
         placement["schedulerName"] = Value::Null;
         placement
     }
 
-    pub(super) fn broker(&self) -> &Value {
-        helper_pod::container(&self.set, &self.container)
+    pub(super) fn broker(&self) -> Whole<Container> {
+        self.spec.container(&self.container)
     }
 
     pub(super) fn image(&self) -> &str {
-        self.broker()["image"].as_str().unwrap_or_default()
+        let broker = self.spec.containers.iter().find(|it| it.name == self.container);
+        broker.and_then(|it| it.image.as_deref()).unwrap_or_default()
     }
 
-    pub(super) fn sidecars(&self) -> impl Iterator<Item = &Value> {
-        let native = items(&self.spec()["initContainers"]).filter(|it| is_native_sidecar(it));
-        items(&self.spec()["containers"]).filter(|it| it["name"] != *self.container).chain(native)
+    fn sidecars(&self) -> impl Iterator<Item = &Whole<Container>> {
+        let native = self.spec.init_containers.iter().filter(|it| it.is_native_sidecar());
+        self.spec.containers.iter().filter(|it| it.name != self.container).chain(native)
     }
 
     /// Empty if the chart has no such file.
@@ -109,7 +123,7 @@ impl Revision {
 
     /// The chart's files, as the trial broker gets them.
     pub(super) fn trial_files(&self) -> BTreeMap<&str, String> {
-        let mounted = items(&self.spec()["volumes"]).filter_map(|it| self.config_map_of(it));
+        let mounted = self.spec.volumes.iter().filter_map(|it| self.config_map_of(it));
 
         let mut files = BTreeMap::new();
         for (name, _) in mounted.filter_map(|it| it["data"].as_object()).flatten() {
@@ -118,14 +132,36 @@ impl Revision {
         files
     }
 
-    fn config_map_of(&self, volume: &Value) -> Option<&Value> {
-        let source = config_map_sources(volume).next()?;
-        self.config_maps.iter().find(|it| source["name"] == objects::name(it))
+    fn config_map_of(&self, volume: &Volume) -> Option<&Value> {
+        let source = volume.config_maps().next()?;
+        self.config_maps.iter().find(|it| source.name == objects::name(it))
     }
 
-    /// The pod template. `secret` has the trial's files and credentials.
-    pub(super) fn trial_pod(&self, target: &Target, id: &str, secret: &str) -> Value {
-        let next = self.spec();
+    /// `secret` has the trial's files and credentials, and gives the pod its name.
+    pub(super) fn trial_pod(
+        &self,
+        target: &Target,
+        id: &str,
+        secret: &str,
+        owner: &Value,
+    ) -> Value {
+        let next = &self.spec;
+        let init_containers: Vec<&Value> = next
+            .init_containers
+            .iter()
+            .filter(|it| it.name != "peer-check" && !it.is_native_sidecar())
+            .map(|it| &it.json)
+            .collect();
+        let containers: Vec<Value> =
+            [self.trial_broker(secret)].into_iter().chain(self.sidecars().map(pull_only)).collect();
+        let volumes: Vec<Value> = next
+            .volumes
+            .iter()
+            .map(|volume| self.trial_volume(volume, secret))
+            .chain([json!({"name": "data", "emptyDir": {}})])
+            .collect();
+
+        // The priority class is left out, so that the trial doesn't preempt other pods.
         let mut spec = json!({
             "restartPolicy": "Never",
             "terminationGracePeriodSeconds": 0,
@@ -133,65 +169,59 @@ impl Revision {
             "enableServiceLinks": false,
             // Nothing opens this gate, so no Service sends clients here, whatever its selector.
             "readinessGates": [{"conditionType": LABEL}],
+            "serviceAccountName": next.service_account_name,
+            "securityContext": next.security_context.json,
+            "hostUsers": next.host_users,
+            "imagePullSecrets": next.image_pull_secrets,
+            "tolerations": next.tolerations,
+            "initContainers": init_containers,
+            "containers": containers,
+            "volumes": volumes,
         });
-
-        // The priority class is left out, so that the trial doesn't preempt other pods.
-        for key in [
-            "serviceAccountName",
-            "securityContext",
-            "hostUsers",
-            "imagePullSecrets",
-            "tolerations",
-        ] {
-            spec[key] = next[key].clone();
-        }
-        helper_pod::copy_placement(&mut spec, next);
-
-        spec["initContainers"] = items(&next["initContainers"])
-            .filter(|it| it["name"] != "peer-check" && !is_native_sidecar(it))
-            .cloned()
-            .collect();
-        spec["containers"] =
-            [self.trial_broker(secret)].into_iter().chain(self.sidecars().map(pull_only)).collect();
-        spec["volumes"] = items(&next["volumes"])
-            .map(|volume| self.trial_volume(volume, secret))
-            .chain([json!({"name": "data", "emptyDir": {}})])
-            .collect();
+        helper_pod::copy_placement(&mut spec, &next.json);
 
         let mut labels = helper_pod::unselected_labels(target, &self.set);
         labels.insert(LABEL.to_owned(), id.into());
 
         // An annotation may make a webhook inject files that the broker needs.
         let annotations = helper_pod::annotations(&self.set);
-        json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": spec})
+        let metadata = json!({
+            "name": secret,
+            "labels": labels,
+            "annotations": annotations,
+            "ownerReferences": [owner],
+        });
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
     }
 
     fn trial_broker(&self, secret: &str) -> Value {
-        let mut broker = self.broker().clone();
-        let mut env = vec![
+        let broker = self.broker();
+        let mut env: Vec<Whole<Variable>> = [
             // This selects a stream configuration file, which only exists for real pods.
-            json!({"name": "MQCTL_POD_NAME", "value": format!("{}-0", objects::name(&self.set))}),
-            json!({"name": "RABBITMQ_NODENAME", "value": "rabbit@localhost"}),
-            json!({"name": "RABBITMQ_USE_LONGNAME", "value": "false"}),
-        ];
+            ("MQCTL_POD_NAME", format!("{}-0", objects::name(&self.set)).as_str()),
+            ("RABBITMQ_NODENAME", "rabbit@localhost"),
+            ("RABBITMQ_USE_LONGNAME", "false"),
+        ]
+        .map(|(name, value)| json!({"name": name, "value": value}).into())
+        .into();
 
         // The user's variables could override the cookie file.
         let cookie = "RABBITMQ_ERLANG_COOKIE";
-        if broker["envFrom"].is_array() || items(&broker["env"]).any(|it| it["name"] == cookie) {
+        if broker.env_from.is_array() || broker.env.iter().any(|it| it.name == cookie) {
             let source = json!({"secretKeyRef": {"name": secret, "key": "erlang-cookie"}});
-            env.push(json!({"name": cookie, "valueFrom": source}));
+            env.push(json!({"name": cookie, "valueFrom": source}).into());
         }
 
-        let replaced: Vec<Value> = env.iter().map(|it| it["name"].clone()).collect();
-        env.extend(items(&broker["env"]).filter(|it| !replaced.contains(&it["name"])).cloned());
-        broker["env"] = env.into();
-        broker["lifecycle"] = Value::Null;
-        broker["readinessProbe"]["periodSeconds"] = 1.into();
-        broker
+        let kept = broker.env.iter().filter(|it| env.iter().all(|own| own.name != it.name));
+        let mut trial = broker.json.clone();
+        trial["env"] = env.iter().chain(kept).map(|it| it.json.clone()).collect();
+        trial["lifecycle"] = Value::Null;
+        trial["readinessProbe"]["periodSeconds"] = 1.into();
+        trial
     }
 
-    fn trial_volume(&self, volume: &Value, secret: &str) -> Value {
-        let name = volume["name"].as_str().unwrap_or_default();
+    fn trial_volume(&self, volume: &Whole<Volume>, secret: &str) -> Value {
+        let name = volume.name.as_str();
         if name == "hold" {
             return json!({"name": name, "emptyDir": {}});
         }
@@ -200,23 +230,18 @@ impl Revision {
             || (name == "tls" && self.certificate_names.is_some())
             || self.config_map_of(volume).is_some();
         if !is_replaced {
-            return volume.clone();
+            return volume.json.clone();
         }
 
-        let files: Vec<_> = config_map_sources(volume).flat_map(|it| items(&it["items"])).collect();
+        let files: Vec<_> = volume.config_maps().flat_map(|it| &it.items).collect();
         let files = (!files.is_empty()).then_some(files);
         json!({"name": name, "secret": {"secretName": secret, "items": files}})
     }
 }
 
-/// The ConfigMaps behind a plain or projected volume.
-fn config_map_sources(volume: &Value) -> impl Iterator<Item = &Value> {
-    let sources = std::iter::once(volume).chain(items(&volume["projected"]["sources"]));
-    sources.filter_map(|source| source.get("configMap"))
-}
-
 /// A sidecar might be a client or register somewhere, so the trial only pulls its image.
-fn pull_only(sidecar: &Value) -> Value {
+fn pull_only(sidecar: &Whole<Container>) -> Value {
+    let sidecar = &sidecar.json;
     let mut container = json!({"command": ["true"]});
     for key in ["name", "image", "imagePullPolicy", "securityContext", "resources"] {
         container[key] = sidecar[key].clone();
@@ -232,10 +257,6 @@ fn pull_only(sidecar: &Value) -> Value {
     container
 }
 
-fn is_native_sidecar(init_container: &Value) -> bool {
-    init_container["restartPolicy"] == "Always"
-}
-
 /// Comments the [`CONTACT_SETTINGS`] out, so that RabbitMQ's line numbers stay right.
 pub(super) fn without_contacts(file: &str) -> String {
     let mut text = String::new();
@@ -247,10 +268,6 @@ pub(super) fn without_contacts(file: &str) -> String {
         text += line;
     }
     text
-}
-
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 fn items_mut(list: &mut Value) -> impl Iterator<Item = &mut Value> {

@@ -53,7 +53,7 @@ pub(crate) fn on_current_version(
     // The live StatefulSet is full of defaults, so only Helm's record can be compared.
     let deployed = Revision::new(change.release, &change.preview()?.deployed);
     let has_same_settings = deployed.is_some_and(|it| {
-        it.spec() == revision.spec() && it.trial_files() == revision.trial_files()
+        it.spec().json == revision.spec().json && it.trial_files() == revision.trial_files()
     });
     if has_same_settings || next.image() == current.image() {
         return None;

@@ -242,7 +242,10 @@ fn problems(status: &BrokerStatus, revision: &Revision, is_ready: bool) -> Vec<S
             problems.push(format!("the listener on port {port} didn't start"));
         }
 
-        let is_tls_only = revision.broker()["readinessProbe"]["tcpSocket"]["port"] == "amqps";
+        let pod = revision.pod().unwrap_or_default();
+        let probe =
+            pod.container(&revision.broker().name).and_then(|it| it.readiness_probe.as_ref());
+        let is_tls_only = probe.is_some_and(|probe| probe.port() == Some("amqps"));
         let port = if is_tls_only { 5671 } else { 5672 };
         let is_open = serving.amqp_ports.contains(&port) && !serving.loopback_ports.contains(&port);
         if !is_ready && !is_open {
