@@ -1,10 +1,9 @@
-//! A Node, and the part of a `PersistentVolume` that ties it to one.
+//! A Node, and the selector that ties a pod or a `PersistentVolume` to certain nodes.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-use super::Condition;
-use super::Metadata;
-use super::{Kind, Resource};
+use super::selector::Requirement;
+use super::{Condition, Kind, Metadata, Resource};
 use crate::system::timestamp::Timestamp;
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -24,13 +23,15 @@ impl Resource for Node {
 pub struct NodeSpec {
     /// Whether the node is cordoned.
     pub unschedulable: bool,
-    taints: Vec<Taint>,
+    pub(super) taints: Vec<Taint>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-struct Taint {
-    key: String,
+pub(super) struct Taint {
+    pub(super) key: String,
+    pub(super) value: String,
+    pub(super) effect: String,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -68,7 +69,7 @@ impl Node {
     }
 }
 
-/// The `nodeAffinity.required` of a `PersistentVolume`.
+/// The required node affinity of a pod or a `PersistentVolume`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct NodeSelector {
@@ -79,32 +80,23 @@ pub(crate) struct NodeSelector {
 #[serde(default, rename_all = "camelCase")]
 struct Term {
     match_expressions: Vec<Requirement>,
+    /// The only field is the node's name.
     match_fields: Vec<Requirement>,
 }
 
-/// An entry of `matchExpressions`.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
-#[serde(default)]
-pub(super) struct Requirement {
-    key: String,
-    operator: String,
-    values: Vec<String>,
-}
-
-impl Requirement {
-    pub(super) fn is_met_by(&self, object: &Metadata) -> bool {
-        let label = object.label(&self.key);
-        let is_listed = self.values.iter().any(|value| Some(value.as_str()) == label);
-        match self.operator.as_str() {
-            "In" => is_listed,
-            "NotIn" => !is_listed,
-            "Exists" => label.is_some(),
-            _ => label.is_none(),
-        }
+impl Term {
+    fn is_met_by(&self, node: &Metadata) -> bool {
+        self.match_expressions.iter().all(|it| it.is_met_by(node))
+            && self.match_fields.iter().all(|it| it.accepts(Some(&node.name)))
     }
 }
 
 impl NodeSelector {
+    pub(super) fn matches(&self, node: &Node) -> bool {
+        let terms = &self.node_selector_terms;
+        terms.is_empty() || terms.iter().any(|term| term.is_met_by(&node.metadata))
+    }
+
     /// Returns the label or field that pins the volume to a single node, and its value. Returns
     /// `None` if several nodes qualify, such as a whole zone. Each local disk driver uses its own
     /// label, such as `topology.topolvm.io/node`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::{Kind, Metadata, Resource};
+use super::node::{Node, NodeSelector, Taint};
 
 /// The prefixes of taints on a node that is only unavailable for now.
 const PASSING_TAINTS: [&str; 4] = [
@@ -33,29 +33,7 @@ struct Affinity {
 #[serde(default)]
 struct NodeAffinity {
     #[serde(rename = "requiredDuringSchedulingIgnoredDuringExecution")]
-    required: Terms,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Terms {
-    node_selector_terms: Vec<Term>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Term {
-    match_expressions: Vec<Expression>,
-    /// The only field is the node's name.
-    match_fields: Vec<Expression>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Expression {
-    key: String,
-    operator: String,
-    values: Vec<String>,
+    required: NodeSelector,
 }
 
 #[derive(Default, Deserialize)]
@@ -67,71 +45,16 @@ struct Toleration {
     effect: String,
 }
 
-/// The part of a Node that chooses pods.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct Candidate {
-    metadata: Metadata,
-    spec: Taints,
-}
-
-impl Resource for Candidate {
-    const KIND: Kind = Kind::Node;
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Taints {
-    taints: Vec<Taint>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Taint {
-    key: String,
-    value: String,
-    effect: String,
-}
-
 impl Placement {
     /// Errs on the side of yes.
-    pub(crate) fn allows(&self, node: &Candidate) -> bool {
-        let metadata = &node.metadata;
+    pub(crate) fn allows(&self, node: &Node) -> bool {
         let has_labels =
-            self.node_selector.iter().all(|(key, value)| metadata.label(key) == Some(value));
+            self.node_selector.iter().all(|(key, value)| node.metadata.label(key) == Some(value));
 
-        let terms = &self.affinity.node_affinity.required.node_selector_terms;
-        let has_affinity = terms.is_empty() || terms.iter().any(|term| term.is_met_by(metadata));
-
-        let mut reservations = node.spec.taints.iter().filter(|taint| taint.is_reservation());
+        let mut reservations = node.spec.taints.iter().filter(|taint| is_reservation(taint));
         has_labels
-            && has_affinity
+            && self.affinity.node_affinity.required.matches(node)
             && reservations.all(|taint| self.tolerations.iter().any(|it| it.covers(taint)))
-    }
-}
-
-impl Term {
-    fn is_met_by(&self, node: &Metadata) -> bool {
-        self.match_expressions.iter().all(|it| it.accepts(node.label(&it.key)))
-            && self.match_fields.iter().all(|it| it.accepts(Some(&node.name)))
-    }
-}
-
-impl Expression {
-    fn accepts(&self, value: Option<&str>) -> bool {
-        let is_listed = self.values.iter().any(|it| Some(it.as_str()) == value);
-        match self.operator.as_str() {
-            "In" => is_listed,
-            "NotIn" => !is_listed,
-            "DoesNotExist" => value.is_none(),
-            _ => value.is_some(),
-        }
-    }
-}
-
-impl Taint {
-    fn is_reservation(&self) -> bool {
-        self.effect != "PreferNoSchedule" && !is_passing(&self.key)
     }
 }
 
@@ -142,6 +65,10 @@ impl Toleration {
             && (self.effect.is_empty() || self.effect == taint.effect)
             && (!needs_same_value || self.value == taint.value)
     }
+}
+
+fn is_reservation(taint: &Taint) -> bool {
+    taint.effect != "PreferNoSchedule" && !is_passing(&taint.key)
 }
 
 fn is_passing(taint: &str) -> bool {

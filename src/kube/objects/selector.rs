@@ -6,7 +6,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::Metadata;
-use super::node::Requirement;
 
 /// The default selector matches everything.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
@@ -34,5 +33,31 @@ impl fmt::Display for Selector {
         let labels = self.match_labels.iter().map(|(key, value)| format!("{key}={value}"));
         let expressions = (!self.match_expressions.is_empty()).then(|| "certain labels".to_owned());
         formatter.write_str(&labels.chain(expressions).collect::<Vec<_>>().join(","))
+    }
+}
+
+/// An entry of `matchExpressions` or `matchFields`.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(default)]
+pub(super) struct Requirement {
+    pub(super) key: String,
+    pub(super) operator: String,
+    pub(super) values: Vec<String>,
+}
+
+impl Requirement {
+    pub(super) fn is_met_by(&self, object: &Metadata) -> bool {
+        self.accepts(object.label(&self.key))
+    }
+
+    /// `Gt` and `Lt`, which only select nodes, accept any value.
+    pub(super) fn accepts(&self, value: Option<&str>) -> bool {
+        let is_listed = self.values.iter().any(|it| Some(it.as_str()) == value);
+        match self.operator.as_str() {
+            "In" => is_listed,
+            "NotIn" => !is_listed,
+            "DoesNotExist" => value.is_none(),
+            _ => value.is_some(),
+        }
     }
 }
