@@ -13,7 +13,7 @@ use strum::Display;
 
 use super::commands::call;
 use super::manifest_diff::object_name;
-use super::replies::parse_release;
+use super::replies::{PrintedHook, parse_release};
 use super::{documents, privileges};
 use crate::kube::objects;
 use crate::kube::target::Target;
@@ -111,8 +111,8 @@ impl RevisionHooks {
 
         let mut objects = Vec::new();
         let mut unfinished = Vec::new();
-        for hook in release["hooks"].as_array().into_iter().flatten() {
-            let manifest = hook["manifest"].as_str().unwrap_or_default();
+        for hook in release.hooks.iter().flatten() {
+            let manifest = hook.manifest.as_deref().unwrap_or_default();
             let mut documents = documents::readable(manifest);
             if documents.is_empty() || privileges::if_ambiguous(manifest).is_some() {
                 // Helm accepts some YAML that mqctl doesn't, and that must not hide a hook.
@@ -122,20 +122,21 @@ impl RevisionHooks {
                 use_recorded_events(hook, document);
             }
 
-            if matches!(hook["last_run"]["phase"].as_str(), Some("Running" | "Failed")) {
+            let phase = hook.last_run.as_ref().and_then(|run| run.phase.as_deref());
+            if matches!(phase, Some("Running" | "Failed")) {
                 unfinished.extend(documents.iter().map(object_name));
             }
             objects.extend(documents);
         }
 
-        let manifest = release["manifest"].as_str().unwrap_or_default().to_owned();
-        Some(Self { revision: release["version"].as_u64(), objects, unfinished, manifest })
+        let manifest = release.manifest.unwrap_or_default();
+        Some(Self { revision: release.version, objects, unfinished, manifest })
     }
 }
 
 /// Helm goes by the events in its release record. In a forged record, the annotation could say
 /// otherwise.
-fn use_recorded_events(hook: &Value, document: &mut Value) {
+fn use_recorded_events(hook: &PrintedHook, document: &mut Value) {
     let Some(events) = recorded_events(hook) else { return };
     match document.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
         Some(annotations) => {
@@ -145,16 +146,15 @@ fn use_recorded_events(hook: &Value, document: &mut Value) {
     }
 }
 
-fn recorded_events(hook: &Value) -> Option<String> {
-    let events: Vec<&str> = hook["events"].as_array()?.iter().filter_map(Value::as_str).collect();
-    Some(events.join(","))
+fn recorded_events(hook: &PrintedHook) -> Option<String> {
+    hook.events.as_ref().map(|events| events.join(","))
 }
 
 /// Builds a stand-in object from what Helm itself reports about the hook.
-fn unreadable(hook: &Value) -> Value {
+fn unreadable(hook: &PrintedHook) -> Value {
     json!({
-        "kind": hook["kind"],
-        "metadata": {"name": hook["name"], "annotations": {ANNOTATION: recorded_events(hook)}},
+        "kind": hook.kind,
+        "metadata": {"name": hook.name, "annotations": {ANNOTATION: recorded_events(hook)}},
         "image": "unknown",
     })
 }

@@ -2,8 +2,8 @@
 //! broker in its own namespace.
 //!
 //! A profile or a chart may come from a pull request or a backup, and Helm applies it with the
-//! permissions of whoever runs mqctl. This module reads plain JSON instead of typed objects, so that
-//! an unknown kind or a field of an unexpected type can't hide anything.
+//! permissions of whoever runs mqctl. A pod spec can be anywhere in an object, so this module
+//! searches plain JSON for it. That way, an unknown kind or an unexpected type can't hide anything.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 use super::documents;
 use super::manifest_diff::object_name;
 use crate::kube::objects;
+use crate::kube::objects::kind::api_version_of;
 use crate::kube::objects::manifest::Manifest;
+use crate::kube::objects::role::{Grants, Reference, Rule};
 use crate::system::digest;
 use crate::text::printable::one_line;
 
@@ -142,11 +144,13 @@ pub(crate) fn in_objects(documents: &[Value], namespace: &str) -> BTreeSet<Privi
         let mut review = Review { object, privileges: &mut privileges };
         review.check_scope(namespace);
 
-        for rule in elements(&object["rules"]).filter(|rule| !is_discovery_rule(rule)) {
-            review.add_rule(rule);
-        }
-        if is_binding(object) && !is_discovery_binding(object, &all, namespace) {
-            review.add_binding();
+        if let Some(grants) = review.read_grants() {
+            for rule in grants.rules.iter().filter(|rule| !is_discovery_rule(rule)) {
+                review.add_rule(rule);
+            }
+            if is_binding(object, &grants) && !is_discovery_binding(&grants, &all, namespace) {
+                review.add_binding(&grants);
+            }
         }
 
         // A CRD's schema may describe a pod, but it doesn't run one.
@@ -162,15 +166,17 @@ pub(crate) fn grants(documents: &[Value]) -> BTreeSet<Privilege> {
     let mut privileges = BTreeSet::new();
     for object in &objects::flatten(documents) {
         let mut review = Review { object, privileges: &mut privileges };
-        for rule in elements(&object["rules"]) {
+        let Some(grants) = review.read_grants() else { continue };
+
+        for rule in &grants.rules {
             review.add_rule(rule);
         }
-        if is_binding(object) {
-            review.add_binding();
+        if is_binding(object, &grants) {
+            review.add_binding(&grants);
         }
 
         // Helm could still overwrite or delete a real role of that name.
-        if objects::kind(object) == "Role" && elements(&object["rules"]).next().is_none() {
+        if objects::kind(object) == "Role" && grants.rules.is_empty() {
             review.add_for_object(PrivilegeKind::Permissions, "has no rules".to_owned());
         }
     }
@@ -178,41 +184,42 @@ pub(crate) fn grants(documents: &[Value]) -> BTreeSet<Privilege> {
 }
 
 /// A binding without a `roleRef` counts too, because Helm can merge it into an existing one.
-fn is_binding(object: &Value) -> bool {
-    objects::kind(object) == "RoleBinding" || !object["roleRef"].is_null()
+fn is_binding(object: &Value, grants: &Grants) -> bool {
+    objects::kind(object) == "RoleBinding" || grants.role_ref.is_some()
 }
 
-fn is_discovery_rule(rule: &Value) -> bool {
-    let has_only = |field: &str, allowed: &[&str]| {
-        elements(&rule[field]).all(|entry| allowed.iter().any(|word| entry == word))
-    };
+fn is_discovery_rule(rule: &Rule) -> bool {
+    let has_only =
+        |list: &[String], allowed: &[&str]| list.iter().all(|it| allowed.contains(&it.as_str()));
 
-    let reads_peers = has_only("resources", &["endpoints", "endpointslices", "events"])
-        && has_only("verbs", &["get", "list", "watch"]);
-    reads_peers || has_only("resources", &["events"])
+    let reads_peers = has_only(&rule.resources, &["endpoints", "endpointslices", "events"])
+        && has_only(&rule.verbs, &["get", "list", "watch"]);
+    reads_peers || has_only(&rule.resources, &["events"])
 }
 
 /// Whether it only lets the namespace's own service accounts discover peers. A role that isn't
-/// among `all` could allow anything.
-fn is_discovery_binding(binding: &Value, all: &[Value], namespace: &str) -> bool {
-    let reference = &binding["roleRef"];
-    let is_its_role = |role: &&Value| {
-        let version = role["apiVersion"].as_str();
-        objects::kind(role) == "Role"
-            && version.is_none_or(|it| it.starts_with("rbac.authorization.k8s.io/"))
-            && reference["kind"] == "Role"
-            && reference["name"] == objects::name(role)
+/// among `all`, or can't be read, could allow anything.
+fn is_discovery_binding(binding: &Grants, all: &[Value], namespace: &str) -> bool {
+    let Some(reference) = binding.role_ref.as_ref().filter(|it| it.kind == "Role") else {
+        return false;
     };
-    let bound = all.iter().filter(is_its_role);
-    let rules: Vec<&Value> = bound.flat_map(|role| elements(&role["rules"])).collect();
+    let is_its_role = |role: &&Value| {
+        objects::kind(role) == "Role"
+            && api_version_of(role).is_none_or(|it| it.starts_with("rbac.authorization.k8s.io/"))
+            && !reference.name.is_empty()
+            && objects::name(role) == reference.name
+    };
+    let bound = all.iter().filter(is_its_role).map(objects::parse);
+    let Ok(roles) = bound.collect::<Result<Vec<Grants>, _>>() else { return false };
+    let rules: Vec<&Rule> = roles.iter().flat_map(|role| &role.rules).collect();
 
-    let is_local_account = |subject: &Value| {
-        subject["kind"] == "ServiceAccount"
-            && subject["namespace"].as_str().is_none_or(|it| it == namespace)
+    let is_local_account = |subject: &Reference| {
+        subject.kind == "ServiceAccount"
+            && subject.namespace.as_ref().is_none_or(|it| it == namespace)
     };
     !rules.is_empty()
         && rules.into_iter().all(is_discovery_rule)
-        && elements(&binding["subjects"]).all(is_local_account)
+        && binding.subjects.iter().all(is_local_account)
 }
 
 /// Collects the privileges of one object.
@@ -238,22 +245,34 @@ impl Review<'_> {
         }
     }
 
-    fn add_rule(&mut self, rule: &Value) {
-        let detail =
-            format!("allows {} on {}", as_text(&rule["verbs"]), as_text(&rule["resources"]));
-        self.add(None, PrivilegeKind::Permissions, detail, digest_of(rule));
+    /// Grants that can't be read count as a privilege, since they could allow anything.
+    fn read_grants(&mut self) -> Option<Grants> {
+        let grants = objects::parse(self.object).ok();
+        if grants.is_none() {
+            let detail = "may grant permissions that mqctl can't read".to_owned();
+            self.add_for_object(PrivilegeKind::Permissions, detail);
+        }
+        grants
     }
 
-    fn add_binding(&mut self) {
-        let role = match &self.object["roleRef"] {
-            Value::Null => "a role".to_owned(),
-            role => format!("{} `{}`", as_text(&role["kind"]), as_text(&role["name"])),
+    fn add_rule(&mut self, rule: &Rule) {
+        let [verbs, resources] = [&rule.verbs, &rule.resources]
+            .map(|list| if list.is_empty() { "nothing".to_owned() } else { list.join(", ") });
+
+        let detail = format!("allows {verbs} on {resources}");
+        self.add(None, PrivilegeKind::Permissions, detail, digest_of(&json!(rule)));
+    }
+
+    fn add_binding(&mut self, binding: &Grants) {
+        let role = match &binding.role_ref {
+            Some(role) => format!("{} `{}`", role.kind, role.name),
+            None => "a role".to_owned(),
         };
-        let subjects: Vec<String> = elements(&self.object["subjects"]).map(subject).collect();
+        let subjects: Vec<String> = binding.subjects.iter().map(subject).collect();
         let holders = if subjects.is_empty() { "nobody".to_owned() } else { subjects.join(", ") };
 
         let detail = format!("grants {role} to {holders}");
-        self.add(None, PrivilegeKind::Permissions, detail, digest_of(&self.object["subjects"]));
+        self.add(None, PrivilegeKind::Permissions, detail, digest_of(&json!(binding.subjects)));
     }
 
     /// Searches the whole object, because each kind keeps its pod spec at a different path.
@@ -366,10 +385,12 @@ pub(crate) fn is_usual_image(image: &str) -> bool {
 }
 
 /// Formats a subject, such as ``ServiceAccount `shop/worker` ``.
-fn subject(subject: &Value) -> String {
-    let namespace = subject["namespace"].as_str().map(|name| format!("{name}/"));
-    let name = namespace.unwrap_or_default() + &as_text(&subject["name"]);
-    format!("{} `{name}`", as_text(&subject["kind"]))
+fn subject(subject: &Reference) -> String {
+    let Reference { kind, name, .. } = subject;
+    match &subject.namespace {
+        Some(namespace) => format!("{kind} `{namespace}/{name}`"),
+        None => format!("{kind} `{name}`"),
+    }
 }
 
 fn elements(list: &Value) -> impl Iterator<Item = &Value> {
@@ -398,6 +419,39 @@ fn digest_of(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unreadable_role_and_its_binding_are_both_reported() {
+        let review = |resources: Value| -> Vec<String> {
+            let rules = json!([{"verbs": ["get"], "resources": resources}]);
+            let role = json!({"kind": "Role", "metadata": {"name": "q"}, "rules": rules});
+            let binding = json!({
+                "kind": "RoleBinding",
+                "metadata": {"name": "q"},
+                "roleRef": {"kind": "Role", "name": "q"},
+                "subjects": [{"kind": "ServiceAccount", "name": "q", "namespace": null}],
+            });
+            in_objects(&[role, binding], "mq").iter().map(ToString::to_string).collect()
+        };
+
+        assert!(review(json!(["endpoints"])).is_empty());
+        assert_eq!(
+            review(json!("secrets")),
+            [
+                "Role/q may grant permissions that mqctl can't read",
+                "RoleBinding/q grants Role `q` to ServiceAccount `q`",
+            ]
+        );
+    }
+
+    #[test]
+    fn a_rule_for_other_objects_is_a_new_privilege() {
+        let [old, new] = ["a", "b"].map(|name| {
+            let rule = json!({"verbs": ["get"], "resources": ["secrets"], "resourceNames": [name]});
+            grants(&[json!({"kind": "Role", "metadata": {"name": "q"}, "rules": [rule]})])
+        });
+        assert!(!new.first().unwrap().is_among(&old));
+    }
 
     #[test]
     fn compares_images_without_their_tags() {

@@ -14,13 +14,15 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use jiff::Timestamp;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use zeroize::{Zeroize as _, Zeroizing};
 
 use super::documents;
 use super::manifest_diff::RESOURCE_POLICY;
 use super::release::{HelmRelease, record_name};
-use crate::kube::objects::{self, SecretObject};
+use crate::kube::objects::manifest::{Manifest, Unreadable};
+use crate::kube::objects::{self, Metadata, SecretObject};
 use crate::kube::target::Target;
 use crate::system::process::StdinPart;
 use crate::system::yaml;
@@ -28,31 +30,65 @@ use crate::system::yaml;
 /// The record of one revision.
 #[derive(Clone, PartialEq)]
 pub struct ReleaseRecord {
-    /// The Secret that contains the record.
-    object: Value,
+    /// That of the Secret that contains the record.
+    metadata: Metadata,
     /// The revision, as Helm writes it.
     release: Value,
+    summary: Summary,
+}
+
+/// The part of a revision that `helm list` and `helm history` show.
+#[derive(Clone, Deserialize, PartialEq)]
+struct Summary {
+    name: Option<String>,
+    info: Info,
+    chart: Option<Chart>,
+}
+
+#[derive(Clone, Deserialize, PartialEq)]
+struct Info {
+    status: String,
+    /// It may quote a Secret.
+    description: Option<String>,
+    last_deployed: Option<String>,
+}
+
+#[derive(Clone, Deserialize, PartialEq)]
+struct Chart {
+    metadata: Option<ChartMetadata>,
+}
+
+#[derive(Clone, Deserialize, PartialEq)]
+struct ChartMetadata {
+    name: Option<String>,
+    version: Option<String>,
 }
 
 impl ReleaseRecord {
     /// Returns `None` if the Secret is not a Helm release record.
     pub fn read(object: &Value) -> Option<Self> {
-        let release = unpack(object["data"]["release"].as_str()?)?;
-        let is_record = object["metadata"]["labels"]["owner"] == "helm"
-            && release["info"]["status"].is_string();
-        is_record.then(|| Self { object: object.clone(), release })
+        let SecretObject { metadata, data, .. } = objects::parse(object).ok()?;
+        let release = unpack(data.get("release")?)?;
+
+        // serde would also accept a list in place of an object, which couldn't be patched.
+        if metadata.label("owner") != Some("helm") || !release["info"].is_object() {
+            return None;
+        }
+        let summary = Summary::deserialize(&release).ok()?;
+        Some(Self { metadata, release, summary })
     }
 
     pub fn revision(&self) -> u32 {
-        self.object["metadata"]["labels"]["version"]
-            .as_str()
-            .and_then(|text| text.parse().ok())
-            .unwrap_or(0)
+        self.metadata.label("version").and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
     /// Returns the status that `helm list` shows, such as `deployed` or `uninstalling`.
     pub fn status(&self) -> &str {
-        self.release["info"]["status"].as_str().unwrap_or_default()
+        &self.summary.info.status
+    }
+
+    fn description(&self) -> &str {
+        self.summary.info.description.as_deref().unwrap_or_default()
     }
 
     /// Returns all objects as YAML. Some of them may be Secrets.
@@ -66,34 +102,32 @@ impl ReleaseRecord {
     }
 
     pub(crate) fn is_rollback(&self) -> bool {
-        self.release["info"]["description"].as_str().is_some_and(|it| it.starts_with("Rollback"))
+        self.description().starts_with("Rollback")
     }
 
     /// Returns the release as `helm list` would print it.
     pub fn listed(&self) -> HelmRelease {
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let Summary { name, info, chart } = &self.summary;
 
-        let chart = match &self.release["chart"]["metadata"] {
-            Value::Null => String::new(),
-            metadata => format!("{}-{}", text(&metadata["name"]), text(&metadata["version"])),
-        };
+        let chart = chart.as_ref().and_then(|chart| chart.metadata.clone()).map(|chart| {
+            format!("{}-{}", chart.name.unwrap_or_default(), chart.version.unwrap_or_default())
+        });
 
         // The record uses RFC 3339, but `helm list` prints Go's default format.
-        let updated = match text(&self.release["info"]["last_deployed"]).parse::<Timestamp>() {
+        let updated = match info.last_deployed.as_deref().unwrap_or_default().parse::<Timestamp>() {
             Ok(time) => time.strftime("%Y-%m-%d %H:%M:%S%.f +0000 UTC").to_string(),
             Err(_) => String::new(),
         };
 
         // The API server goes on to quote the value, which may be an entire Secret.
-        let description = text(&self.release["info"]["description"]);
-        let reason = description.split(": Invalid value").next().map(str::to_owned);
+        let reason = self.description().split(": Invalid value").next().map(str::to_owned);
 
         HelmRelease {
             reason: reason.filter(|_| self.status() == "failed"),
-            name: text(&self.release["name"]),
+            name: name.clone().unwrap_or_default(),
             revision: self.revision().to_string(),
             status: self.status().to_owned(),
-            chart,
+            chart: chart.unwrap_or_default(),
             updated,
         }
     }
@@ -206,7 +240,7 @@ pub(crate) fn first_revision(
 /// Prints only the name, because the record contains secrets.
 impl fmt::Debug for ReleaseRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ReleaseRecord({})", objects::name(&self.object))
+        write!(f, "ReleaseRecord({})", self.metadata.name)
     }
 }
 
@@ -214,6 +248,7 @@ impl fmt::Debug for ReleaseRecord {
 impl Drop for ReleaseRecord {
     fn drop(&mut self) {
         wipe(&mut self.release);
+        self.summary.info.description.zeroize();
     }
 }
 
@@ -266,15 +301,31 @@ fn pack(release: &Value) -> String {
     STANDARD.encode(STANDARD.encode(bytes))
 }
 
-/// A manifest's objects of one kind, by name. Manifests can be large, so only likely documents are
-/// parsed. An unreadable one is left out.
-pub(crate) fn objects_of_kind(manifest: &str, kind: &str) -> BTreeMap<String, Value> {
-    let likely = manifest.split("\n---").filter(|text| text.contains(kind));
-    likely
+/// A manifest's objects of one kind, by name. Those in a List aren't included, because Helm can't be
+/// told to keep them.
+///
+/// # Errors
+/// A document that mentions the kind is unreadable.
+pub(crate) fn objects_of_kind(
+    manifest: &str,
+    kind: &str,
+) -> Result<BTreeMap<String, Value>, Unreadable> {
+    mentioning(manifest, kind).try_for_each(|text| Manifest::parse(text).map(drop))?;
+    Ok(readable_of_kind(manifest, kind))
+}
+
+/// What can still be protected after [`objects_of_kind`] has failed.
+pub(crate) fn readable_of_kind(manifest: &str, kind: &str) -> BTreeMap<String, Value> {
+    mentioning(manifest, kind)
         .flat_map(documents::readable)
         .filter(|object| objects::kind(object) == kind)
         .map(|object| (objects::name(&object).to_owned(), object))
         .collect()
+}
+
+/// Manifests can be large, so only these documents are parsed.
+fn mentioning<'a>(manifest: &'a str, kind: &'a str) -> impl Iterator<Item = &'a str> {
+    manifest.split("\n---").filter(move |text| text.contains(kind))
 }
 
 #[cfg(test)]
@@ -318,6 +369,14 @@ mod tests {
         plain["data"]["release"] =
             STANDARD.encode(STANDARD.encode(r#"{"info":{"status":"deployed"}}"#)).into();
         assert_eq!(ReleaseRecord::read(&plain).unwrap().status(), "deployed");
+    }
+
+    #[test]
+    fn an_unreadable_document_makes_its_kind_unknown() {
+        let manifest = "kind: Secret\nmetadata: {name: a}\n---\nkind: Secret\nb: c: d\n";
+        assert!(objects_of_kind(manifest, "Secret").is_err());
+        assert!(readable_of_kind(manifest, "Secret").contains_key("a"));
+        assert!(objects_of_kind(manifest, "Service").unwrap().is_empty());
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use anyhow::Result;
 use regex::Regex;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
@@ -11,7 +12,7 @@ use super::commands::SUPPORTED;
 use super::release::{HelmRelease, Revision};
 use super::stderr::HelmError;
 use crate::error::code::ErrorCode;
-use crate::error::{ErrorKind, Failure};
+use crate::error::{ErrorKind, Failure, error_code_of};
 use crate::kube::kubectl;
 use crate::system::pattern::pattern;
 use crate::system::process::CommandOutput;
@@ -126,11 +127,32 @@ pub fn read_rendered(reply: &CommandOutput) -> Result<String> {
     }
 
     let release = parse_release(reply).ok_or_else(|| invalid_json("helm upgrade --dry-run"))?;
-    Ok(release["manifest"].as_str().unwrap_or_default().to_owned())
+    Ok(release.manifest.unwrap_or_default())
 }
 
-/// Parses the release printed by a dry run or `helm status`.
-pub(super) fn parse_release(reply: &CommandOutput) -> Option<Value> {
+/// The release printed by a dry run or `helm status`.
+#[derive(Deserialize)]
+pub(super) struct PrintedRelease {
+    pub(super) version: Option<u64>,
+    pub(super) manifest: Option<String>,
+    pub(super) hooks: Option<Vec<PrintedHook>>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct PrintedHook {
+    pub(super) kind: Option<String>,
+    pub(super) name: Option<String>,
+    pub(super) manifest: Option<String>,
+    pub(super) events: Option<Vec<String>>,
+    pub(super) last_run: Option<HookRun>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct HookRun {
+    pub(super) phase: Option<String>,
+}
+
+pub(super) fn parse_release(reply: &CommandOutput) -> Option<PrintedRelease> {
     // Helm may print notes before the JSON, such as the digest of a chart that it pulled.
     let start = reply.stdout.find('{')?;
     serde_json::from_str(&reply.stdout[start..]).ok()
@@ -144,7 +166,7 @@ pub fn needs_server_lookup(reply: &CommandOutput) -> bool {
 
 /// Returns whether Helm refused to import existing objects that don't belong to the release.
 pub fn is_about_ownership(error: &anyhow::Error) -> bool {
-    HelmError::parse(&format!("{error:#}")) == HelmError::ForeignObject
+    error_code_of(error) == Some(ErrorCode::Ownership)
 }
 
 /// The error for a failed dry run, if mqctl can describe it without quoting the chart.
@@ -156,7 +178,7 @@ pub(crate) fn failure_without_chart_text(reply: &CommandOutput) -> Option<Failur
 
     let message = "one of the chart's objects already exists and has invalid ownership metadata";
     (error == Some(HelmError::ForeignObject))
-        .then(|| Failure::before_changes(ErrorKind::Mismatch, message))
+        .then(|| Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::Ownership))
 }
 
 fn rendering_failure(reply: &CommandOutput) -> Failure {
@@ -172,6 +194,10 @@ fn rendering_failure(reply: &CommandOutput) -> Failure {
             let hint =
                 "disable that object in `values`, or install its CRD if it's a custom resource";
             Failure::before_changes(ErrorKind::InvalidProfile, text).hint(hint)
+        }
+        Some(HelmError::ForeignObject) => {
+            let failure = chart_failure("helm upgrade --dry-run", reply);
+            Failure { unchanged: true, ..failure }.code(ErrorCode::Ownership)
         }
         _ => Failure { unchanged: true, ..chart_failure("helm upgrade --dry-run", reply) },
     }
@@ -226,6 +252,15 @@ mod tests {
             let output = reply(0, &format!("{notes}---\nPulled: twice\n"), "");
             assert_eq!(read_template(&output).unwrap(), "---\nPulled: twice\n");
         }
+    }
+
+    #[test]
+    fn recognizes_a_foreign_object_by_its_code_and_not_by_its_words() {
+        let words = "Error: it exists and cannot be imported: invalid ownership metadata";
+        let failed = reply(1, "", words);
+        assert!(is_about_ownership(&read_rendered(&failed).unwrap_err()));
+        assert!(is_about_ownership(&failure_without_chart_text(&failed).unwrap().into()));
+        assert!(!is_about_ownership(&anyhow::anyhow!(words)));
     }
 
     #[test]
