@@ -39,13 +39,43 @@ const CERTIFICATE_FIELDS: [&str; 4] =
 
 /// The merged kubeconfig, with absolute paths.
 pub(crate) struct Kubeconfig {
+    /// Kept whole, because Helm and kubectl get a copy.
     config: Value,
+    contexts: Contexts,
     /// The files that it came from, in order of precedence.
     files: Vec<PathBuf>,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Contexts {
+    #[serde(rename = "current-context")]
+    current: String,
+    #[serde(rename = "contexts")]
+    all: Vec<NamedContext>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NamedContext {
+    name: String,
+    context: Context,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Context {
+    cluster: String,
+    user: String,
+    namespace: Option<String>,
+}
+
 impl Kubeconfig {
-    pub(super) const EMPTY: &Self = &Self { config: Value::Null, files: Vec::new() };
+    pub(super) const EMPTY: &Self = &Self {
+        config: Value::Null,
+        contexts: Contexts { current: String::new(), all: Vec::new() },
+        files: Vec::new(),
+    };
 
     /// `flag` is `--kubeconfig`. `usual_files` are where kubectl looks unless it's wrapped.
     ///
@@ -70,13 +100,14 @@ impl Kubeconfig {
         // A wrapper script may pass its own `--context`, which only this view reflects. It fails if
         // there is no current context.
         if merged.contexts().len() > 1
-            && let Ok(mut current) = view(flag, &["--minify"])
+            && let Ok(minified) = view(flag, &["--minify"])
         {
-            merged.config["current-context"] = current.config["current-context"].take();
+            merged.config["current-context"] = minified.contexts.current.as_str().into();
+            merged.contexts.current = minified.contexts.current;
         }
 
         // A path is relative to the first file that has its entry.
-        let Self { config, files } = &mut merged;
+        let Self { config, files, .. } = &mut merged;
         for (position, file) in files.iter().enumerate() {
             let mut paths = relative_paths(config);
             if !paths.is_empty() && position + 1 < files.len() {
@@ -110,6 +141,9 @@ impl Kubeconfig {
         let Some(config) = documents.find(|document| document["kind"] == "Config") else {
             return Err(unusable("`kubectl config view` printed no kubeconfig".to_owned()));
         };
+        let contexts = objects::parse(&config).map_err(|_| {
+            unusable("`kubectl config view` printed contexts that mqctl can't read".to_owned())
+        })?;
 
         let mut files = Vec::new();
         for line in reply.stderr.lines() {
@@ -117,7 +151,7 @@ impl Kubeconfig {
                 files.push(file.trim_start().into());
             }
         }
-        Ok(Self { config, files })
+        Ok(Self { config, contexts, files })
     }
 
     /// # Errors
@@ -137,22 +171,16 @@ impl Kubeconfig {
     }
 
     pub(crate) fn current_context(&self) -> Option<String> {
-        self.config["current-context"]
-            .as_str()
-            .filter(|context| !context.is_empty())
-            .map(str::to_owned)
+        Some(self.contexts.current.clone()).filter(|context| !context.is_empty())
     }
 
     /// The namespace that kubectl uses in this context without `--namespace`.
     pub(crate) fn namespace(&self, context: &str) -> &str {
-        let entry = find(&self.config, "contexts", &context.into());
-        entry["context"]["namespace"].as_str().unwrap_or("default")
+        self.context(context).and_then(|it| it.namespace.as_deref()).unwrap_or("default")
     }
 
     pub(crate) fn contexts(&self) -> Vec<String> {
-        entries(&self.config, "contexts")
-            .filter_map(|context| context["name"].as_str().map(str::to_owned))
-            .collect()
+        self.contexts.all.iter().map(|context| context.name.clone()).collect()
     }
 
     /// Returns the context's API server address and a digest of its CA. Together they tell apart
@@ -178,29 +206,35 @@ impl Kubeconfig {
 
     /// Returns the plugin that kubectl would run. It doesn't if the user has other credentials.
     pub(crate) fn credential_plugin(&self, context: &str) -> Option<CredentialPlugin> {
-        let user = &self.user_of(context)["user"];
-        if has_token_or_password(user) || has_any(user, &CERTIFICATE_FIELDS) {
+        let login = self.login(context)?;
+        if login.has_token_or_password() || login.has_certificate() {
             return None;
         }
 
-        let plugin: CredentialPlugin = objects::parse(&user["exec"]).ok()?;
+        let plugin = login.exec?;
         Some(CredentialPlugin { cluster: cluster_for_plugin(self.cluster_of(context)), ..plugin })
     }
 
     /// Returns the user's settings if kubectl would get its token from an `auth-provider`.
-    pub(super) fn user_with_auth_provider(&self, context: &str) -> Option<&Value> {
-        let user = &self.user_of(context)["user"];
-        (user["auth-provider"].is_object() && !has_token_or_password(user)).then_some(user)
+    pub(super) fn user_with_auth_provider(&self, context: &str) -> Option<Login> {
+        self.login(context).filter(|it| it.auth_provider.is_some() && !it.has_token_or_password())
+    }
+
+    fn context(&self, name: &str) -> Option<&Context> {
+        self.contexts.all.iter().find(|it| it.name == name).map(|it| &it.context)
+    }
+
+    fn login(&self, context: &str) -> Option<Login> {
+        objects::parse(&self.user_of(context)["user"]).ok()
     }
 
     fn user_of(&self, context: &str) -> &Value {
-        let name = &find(&self.config, "contexts", &context.into())["context"]["user"];
-        find(&self.config, "users", name)
+        self.context(context).map_or(&Value::Null, |it| find(&self.config, "users", &it.user))
     }
 
     fn cluster_of(&self, context: &str) -> &Value {
-        let name = &find(&self.config, "contexts", &context.into())["context"]["cluster"];
-        &find(&self.config, "clusters", name)["cluster"]
+        let Some(context) = self.context(context) else { return &Value::Null };
+        &find(&self.config, "clusters", &context.cluster)["cluster"]
     }
 
     /// Returns the contents of the private copy that Helm and kubectl read, in which `plugin`
@@ -226,6 +260,54 @@ impl Kubeconfig {
         copy["users"] = if user.is_null() { json!([]) } else { json!([user]) };
         Some(Zeroizing::new(copy.to_string()))
     }
+}
+
+/// How a kubeconfig user logs in. It doesn't implement `Debug`, because it holds credentials.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub(super) struct Login {
+    token: String,
+    #[serde(rename = "tokenFile")]
+    token_file: String,
+    username: String,
+    client_certificate: Option<String>,
+    client_key: Option<String>,
+    pub(super) client_certificate_data: Option<String>,
+    pub(super) client_key_data: Option<String>,
+    auth_provider: Option<AuthProvider>,
+    exec: Option<CredentialPlugin>,
+}
+
+impl Login {
+    /// The token that the `auth-provider` has saved.
+    pub(super) fn provider_token(&self) -> Option<&str> {
+        let tokens = &self.auth_provider.as_ref()?.config;
+        tokens.id_token.as_deref().or(tokens.access_token.as_deref())
+    }
+
+    fn has_token_or_password(&self) -> bool {
+        [&self.token, &self.token_file, &self.username].iter().any(|it| !it.is_empty())
+    }
+
+    fn has_certificate(&self) -> bool {
+        let files = [&self.client_certificate, &self.client_key];
+        let inline = [&self.client_certificate_data, &self.client_key_data];
+        files.into_iter().chain(inline).flatten().any(|it| !it.is_empty())
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct AuthProvider {
+    config: ProviderTokens,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+struct ProviderTokens {
+    id_token: Option<String>,
+    /// Used by the `gcp` and `azure` providers, which kubectl had until 1.25.
+    access_token: Option<String>,
 }
 
 /// The `exec` section of a kubeconfig user.
@@ -264,7 +346,7 @@ fn cluster_for_plugin(cluster: &Value) -> Value {
     }
 
     fields.remove("extensions");
-    let extension = find(cluster, "extensions", &"client.authentication.k8s.io/exec".into());
+    let extension = find(cluster, "extensions", "client.authentication.k8s.io/exec");
     fields.insert("config".to_owned(), extension["extension"].clone());
     fields.into()
 }
@@ -273,23 +355,19 @@ fn entries<'a>(config: &'a Value, list: &str) -> slice::Iter<'a, Value> {
     config[list].as_array().map(Vec::as_slice).unwrap_or_default().iter()
 }
 
-fn find<'a>(config: &'a Value, list: &str, name: &Value) -> &'a Value {
-    entries(config, list).find(|entry| entry["name"] == *name).unwrap_or(&Value::Null)
+fn find<'a>(config: &'a Value, list: &str, name: &str) -> &'a Value {
+    entries(config, list).find(|entry| name_of(entry) == name).unwrap_or(&Value::Null)
 }
 
-fn has_token_or_password(user: &Value) -> bool {
-    has_any(user, &["token", "tokenFile", "username"])
-}
-
-fn has_any(user: &Value, keys: &[&str]) -> bool {
-    keys.iter().any(|key| user[key].as_str().is_some_and(|value| !value.is_empty()))
+fn name_of(entry: &Value) -> &str {
+    entry["name"].as_str().unwrap_or_default()
 }
 
 /// Where a kubeconfig has a relative path.
 struct RelativePath {
     list: &'static str,
     /// The entry's name.
-    entry: Value,
+    entry: String,
     pointer: String,
 }
 
@@ -321,7 +399,7 @@ fn relative_paths(config: &Value) -> Vec<RelativePath> {
             let is_program_name = field == PLUGIN_COMMAND && !path.contains('/');
             if !path.starts_with('/') && !is_program_name {
                 let pointer = format!("/{list}/{index}{field}");
-                paths.push(RelativePath { list, entry: entry["name"].clone(), pointer });
+                paths.push(RelativePath { list, entry: name_of(entry).to_owned(), pointer });
             }
         }
     }

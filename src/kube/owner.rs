@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::annotations::BINDING_OF;
 use super::kubectl::VOLUME_READER_LABEL;
-use super::objects::{self, rabbitmq_cluster};
+use super::objects::{self, Metadata, rabbitmq_cluster};
 use super::op::Affected;
 use super::read::{Objects, Read};
 use super::target::{INSTANCE, MANAGED_BY, RELEASE, Target};
@@ -30,13 +30,14 @@ enum Owner {
 
 impl Owner {
     fn of(object: &Value) -> Self {
-        let metadata = &object["metadata"];
-        let label = |key: &str| metadata["labels"][key].as_str();
+        let Ok(metadata) = objects::parse::<Metadata>(&object["metadata"]) else {
+            return Self::Other;
+        };
+        let label = |key: &str| metadata.label(key);
 
-        let mut references = metadata["ownerReferences"].as_array().into_iter().flatten();
-        let cluster = references.find(|owner| owner["kind"] == rabbitmq_cluster::KIND);
-        let operator_release = cluster.and_then(|owner| owner["name"].as_str());
-        let helm_release = objects::annotation(object, "meta.helm.sh/release-name");
+        let cluster = metadata.owner_references.iter().find(|it| it.kind == rabbitmq_cluster::KIND);
+        let operator_release = cluster.map(|owner| owner.name.as_str());
+        let helm_release = metadata.annotation("meta.helm.sh/release-name");
         let helm_2_release = label("heritage").and(label("release"));
         let record_release = if label("owner") == Some("helm") { label("name") } else { None };
         let chart_release = operator_release.or(helm_release).or(helm_2_release).or(record_release);
@@ -45,10 +46,10 @@ impl Owner {
         let is_by_mqctl = match label(MANAGED_BY) {
             Some(manager) => manager == "mqctl",
             None if chart_release.is_some() => false,
-            None => has_mqctl_key(&metadata["labels"]) || has_mqctl_key(&metadata["annotations"]),
+            None => has_mqctl_key(&metadata.labels) || has_mqctl_key(&metadata.annotations),
         };
         // A binding's Secret belongs to the application, whatever its name.
-        if is_by_mqctl && objects::annotation(object, BINDING_OF).is_none() {
+        if is_by_mqctl && metadata.annotation(BINDING_OF).is_none() {
             let release = [RELEASE, VOLUME_READER_LABEL, INSTANCE].into_iter().find_map(label);
             let has_old_labels = label(MANAGED_BY).is_some() && label(INSTANCE) == release;
             return Self::Mqctl { release: release.map(str::to_owned), has_old_labels };
@@ -58,8 +59,8 @@ impl Owner {
     }
 }
 
-fn has_mqctl_key(map: &Value) -> bool {
-    map.as_object().is_some_and(|map| map.keys().any(|key| key.starts_with("mqctl/")))
+fn has_mqctl_key(map: &BTreeMap<String, String>) -> bool {
+    map.keys().any(|key| key.starts_with("mqctl/"))
 }
 
 /// The owners of the objects that mqctl looked up, keyed by namespace and a name such as

@@ -152,38 +152,44 @@ pub struct StatefulSetStatus {
 pub(crate) fn pod_of(set: &Value, ordinal: usize) -> Value {
     let name = format!("{}-{ordinal}", super::name(set));
     let template = &set["spec"]["template"];
-    let object_or_empty = |value: &Value| value.as_object().cloned().unwrap_or_default();
-
-    let mut pod = json!({
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": object_or_empty(&template["metadata"]),
-        "spec": object_or_empty(&template["spec"]),
-    });
-    pod["metadata"]["name"] = json!(name);
-    pod["spec"]["hostname"] = json!(name);
-    pod["spec"]["subdomain"] = set["spec"]["serviceName"].clone();
+    let (metadata, spec) = (&template["metadata"], &template["spec"]);
 
     // The controller would adopt the pod anyway, but Argo CD could prune it first.
-    let mut owner = super::reference_to("apps/v1", "StatefulSet", set);
-    owner["controller"] = json!(true);
-    pod["metadata"]["ownerReferences"] = json!([owner]);
+    let owner = super::reference_to("apps/v1", "StatefulSet", set);
+    let owner = with_fields(&owner, json!({"controller": true}));
 
-    let mut labels = object_or_empty(&template["metadata"]["labels"]);
-    let revision = set["status"]["updateRevision"].as_str().unwrap_or("unknown");
-    labels.insert("controller-revision-hash".to_owned(), json!(revision));
-    labels.insert("statefulset.kubernetes.io/pod-name".to_owned(), json!(name));
-    labels.insert("apps.kubernetes.io/pod-index".to_owned(), json!(ordinal.to_string()));
-    pod["metadata"]["labels"] = labels.into();
+    let identity = json!({
+        "controller-revision-hash": set["status"]["updateRevision"].as_str().unwrap_or("unknown"),
+        "statefulset.kubernetes.io/pod-name": name,
+        "apps.kubernetes.io/pod-index": ordinal.to_string(),
+    });
+    let labels = with_fields(&metadata["labels"], identity);
 
     // A claim template replaces the volume of the same name.
-    let mut volumes = pod["spec"]["volumes"].as_array().cloned().unwrap_or_default();
+    let mut volumes = spec["volumes"].as_array().cloned().unwrap_or_default();
     for claim in set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {
         let template = super::name(claim);
         let claim = json!({"claimName": format!("{template}-{name}")});
         volumes.retain(|volume| volume["name"] != template);
         volumes.push(json!({"name": template, "persistentVolumeClaim": claim}));
     }
-    pod["spec"]["volumes"] = json!(volumes);
-    pod
+
+    let own_metadata = json!({"name": name, "labels": labels, "ownerReferences": [owner]});
+    let own_spec =
+        json!({"hostname": name, "subdomain": set["spec"]["serviceName"], "volumes": volumes});
+    json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": with_fields(metadata, own_metadata),
+        "spec": with_fields(spec, own_spec),
+    })
+}
+
+/// Copies an object, and adds or replaces these fields.
+fn with_fields(object: &Value, fields: Value) -> Value {
+    let mut copy = object.as_object().cloned().unwrap_or_default();
+    if let Value::Object(fields) = fields {
+        copy.extend(fields);
+    }
+    copy.into()
 }

@@ -6,11 +6,12 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use jiff::Timestamp;
-use serde_json::{Map, Value};
+use serde::Deserialize;
+use serde_json::Map;
 
 use super::credential::Credential;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::kubeconfig::Kubeconfig;
+use crate::kube::kubeconfig::{Kubeconfig, Login};
 use crate::kube::kubectl::{command, stderr};
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandRunner};
@@ -58,7 +59,7 @@ impl AuthProvider {
         if kubeconfig.server(context) != self.server {
             return Err(Credential::unavailable("the kube context now points to another cluster"));
         }
-        Ok(kubeconfig.user_with_auth_provider(context).and_then(credential_of))
+        Ok(kubeconfig.user_with_auth_provider(context).as_ref().and_then(credential_of))
     }
 }
 
@@ -68,18 +69,17 @@ fn reason(reply: &CommandOutput) -> String {
     headline.map_or_else(|| stderr::last_error_line(reply), str::to_owned)
 }
 
-fn credential_of(user: &Value) -> Option<Credential> {
-    // The `gcp` and `azure` providers, which kubectl had until 1.25, use the second name.
-    let config = &user["auth-provider"]["config"];
-    let token = config["id-token"].as_str().or(config["access-token"].as_str())?;
+fn credential_of(user: &Login) -> Option<Credential> {
+    let token = user.provider_token()?;
     let mut status = Map::from_iter([("token".to_owned(), token.into())]);
 
     // A gateway may want a client certificate too. Leaving it in the children's kubeconfig would
     // stop them from asking mqctl for the token.
-    for (field, key) in
-        [("client-certificate-data", "clientCertificateData"), ("client-key-data", "clientKeyData")]
-    {
-        if let Some(data) = user[field].as_str() {
+    for (data, key) in [
+        (&user.client_certificate_data, "clientCertificateData"),
+        (&user.client_key_data, "clientKeyData"),
+    ] {
+        if let Some(data) = data {
             let pem = STANDARD.decode(data).ok()?;
             status.insert(key.to_owned(), String::from_utf8_lossy(&pem).into());
         }
@@ -89,7 +89,12 @@ fn credential_of(user: &Value) -> Option<Credential> {
 
 /// Returns `None` unless the token is a JWT with an expiry.
 fn renewal_time(token: &str) -> Option<Timestamp> {
+    #[derive(Deserialize)]
+    struct Claims {
+        exp: i64,
+    }
+
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
-    let expiry = serde_json::from_slice::<Value>(&claims).ok()?["exp"].as_i64()?;
+    let expiry = serde_json::from_slice::<Claims>(&claims).ok()?.exp;
     Timestamp::from_second(expiry.saturating_sub(RENEWAL_MARGIN)).ok()
 }
