@@ -2,9 +2,10 @@
 
 use serde_json::Value;
 
+use super::default_values::Path;
 use super::families::hints::{BUILTIN_HINTS, HintValues};
 use super::families::table::{
-    BUILTIN_SECRETS, BUILTIN_SHORTCUTS, ExistingSecret, Path, Reserved, ShortcutValues,
+    BUILTIN_SECRETS, BUILTIN_SHORTCUTS, ExistingSecret, Reserved, ShortcutValues,
 };
 use super::{ChartFamily, Contents, ExternalChart, VALUES_DIGEST, builtin_contents};
 use crate::system::secret::SecretKind;

@@ -23,7 +23,7 @@ pub(crate) use version::split_title;
 
 mod available_versions;
 pub mod chart_ref;
-mod default_values;
+pub(crate) mod default_values;
 mod embedded;
 mod exported;
 mod external;

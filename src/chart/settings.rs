@@ -4,8 +4,9 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
+use super::default_values::Path;
 use super::families::hints::HintValues;
-use super::families::table::{Path, ShortcutValues};
+use super::families::table::ShortcutValues;
 use super::{ChartFamily, ProfileField, set};
 use crate::system::yaml;
 
@@ -117,12 +118,14 @@ pub(crate) struct ProfileKeys {
     pub(crate) family: &'static str,
     pub(crate) has_resources: bool,
     pub(crate) has_configuration: bool,
+    /// Whether top-level `resources` would work, even if the profile doesn't have it yet.
+    pub(crate) allows_resources: bool,
 }
 
 impl ProfileKeys {
     /// The keys to use when everything is set through chart values.
     pub(crate) fn of_family(family: &'static str) -> Self {
-        Self { family, has_resources: false, has_configuration: false }
+        Self { family, has_resources: false, has_configuration: false, allows_resources: false }
     }
 }
 

@@ -6,9 +6,13 @@
 //! A full validator would be a poor fit. It would judge the profile's values without those
 //! defaults, and would check nothing at all if the schema references another file.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::slice;
 
-use serde_json::{Map, Value};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::{Map, Number, Value};
 
 use crate::system::pattern::may_match;
 use crate::system::yaml::sanitize;
@@ -31,85 +35,134 @@ pub(crate) enum Refused {
 
 pub(crate) fn violations(schema: &Value, values: &Value) -> Vec<Violation> {
     let mut checker = Checker { root: schema, path: Vec::new(), violations: Vec::new() };
-    checker.check(schema, values);
+    if let Ok(schema) = Schema::deserialize(schema) {
+        checker.check(&schema, values);
+    }
     checker.violations
 }
 
+#[derive(Clone, Deserialize)]
+#[serde(untagged)]
+enum Schema {
+    Boolean(bool),
+    Keywords(Box<Keywords>),
+    /// mqctl leaves this part to Helm, and still checks the rest.
+    Other(IgnoredAny),
+}
+
+#[derive(Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Keywords {
+    #[serde(rename = "$ref")]
+    reference: Option<String>,
+    #[serde(rename = "type")]
+    types: Option<Types>,
+    #[serde(rename = "enum")]
+    choices: Option<Vec<Value>>,
+    any_of: Option<Vec<Schema>>,
+    all_of: Vec<Schema>,
+    properties: BTreeMap<String, Schema>,
+    pattern_properties: BTreeMap<String, Schema>,
+    additional_properties: Option<Schema>,
+    items: Option<Schema>,
+    min_items: Option<u64>,
+    unique_items: bool,
+    min_length: Option<u64>,
+    max_length: Option<u64>,
+    pattern: Option<String>,
+    minimum: Option<Number>,
+    maximum: Option<Number>,
+    /// Older drafts don't define this keyword, so it can have any type.
+    examples: Value,
+}
+
+#[derive(Clone, Deserialize)]
+#[serde(untagged)]
+enum Types {
+    One(String),
+    Several(Vec<String>),
+}
+
+impl Types {
+    fn names(&self) -> &[String] {
+        match self {
+            Self::One(name) => slice::from_ref(name),
+            Self::Several(names) => names,
+        }
+    }
+}
+
 struct Checker<'a> {
+    /// The whole file, since a reference can point anywhere in it.
     root: &'a Value,
     /// The path of the value being checked.
     path: Vec<String>,
     violations: Vec<Violation>,
 }
 
-impl<'a> Checker<'a> {
-    fn check(&mut self, schema: &'a Value, value: &Value) {
-        let schema = self.resolve(schema);
-        if !schema.is_object() {
-            return;
-        }
-        if let Some(expected) = expected(schema, value) {
+impl Checker<'_> {
+    fn check(&mut self, schema: &Schema, value: &Value) {
+        let Some(schema) = self.resolve(schema) else { return };
+        if let Some(expected) = expected(&schema, value) {
             self.refuse(Refused::Value(expected));
             return;
         }
 
-        if let Some(choices) = schema["anyOf"].as_array()
+        if let Some(choices) = &schema.any_of
             && !choices.iter().any(|choice| self.accepts(choice, value))
         {
-            let types: Vec<String> =
-                choices.iter().filter_map(|choice| describe_types(self.resolve(choice))).collect();
+            let resolved = choices.iter().filter_map(|choice| self.resolve(choice));
+            let types: Vec<String> = resolved.filter_map(|it| describe_types(&it)).collect();
             self.refuse(Refused::Value(types.join(" or ")));
         }
-        for part in schema["allOf"].as_array().into_iter().flatten() {
+        for part in &schema.all_of {
             self.check(part, value);
         }
 
-        match value {
-            Value::Object(map) => self.check_object(schema, map),
-            Value::Array(items) => {
+        match (value, &schema.items) {
+            (Value::Object(map), _) => self.check_object(&schema, map),
+            (Value::Array(items), Some(schema)) => {
                 for (index, item) in items.iter().enumerate() {
-                    self.check_child(&index.to_string(), &schema["items"], item);
+                    self.check_child(&index.to_string(), schema, item);
                 }
             }
             _ => {}
         }
     }
 
-    fn check_object(&mut self, schema: &'a Value, map: &Map<String, Value>) {
-        let known = schema["properties"].as_object();
-        let others = &schema["additionalProperties"];
-
+    fn check_object(&mut self, schema: &Keywords, map: &Map<String, Value>) {
         // Helm drops null values before validating.
         for (key, value) in map.iter().filter(|(_, value)| !value.is_null()) {
-            if let Some(schema) = schema_of_key(schema, key) {
-                self.check_child(key, schema, value);
-            } else if *others == false {
-                self.path.push(key.clone());
-                self.refuse(Refused::Key(known.into_iter().flat_map(Map::keys).cloned().collect()));
-                self.path.pop();
-            } else {
-                self.check_child(key, others, value);
+            match (schema_of_key(schema, key), &schema.additional_properties) {
+                (None, Some(Schema::Boolean(false))) => {
+                    self.path.push(key.clone());
+                    self.refuse(Refused::Key(schema.properties.keys().cloned().collect()));
+                    self.path.pop();
+                }
+                (Some(child), _) | (None, Some(child)) => self.check_child(key, child, value),
+                (None, None) => {}
             }
         }
     }
 
-    fn check_child(&mut self, step: &str, schema: &'a Value, value: &Value) {
+    fn check_child(&mut self, step: &str, schema: &Schema, value: &Value) {
         self.path.push(step.to_owned());
         self.check(schema, value);
         self.path.pop();
     }
 
-    fn accepts(&self, schema: &'a Value, value: &Value) -> bool {
+    fn accepts(&self, schema: &Schema, value: &Value) -> bool {
         let mut checker = Checker { root: self.root, path: Vec::new(), violations: Vec::new() };
         checker.check(schema, value);
         checker.violations.is_empty()
     }
 
     /// Resolves `$ref`. References to other files aren't followed, so they accept any value.
-    fn resolve(&self, schema: &'a Value) -> &'a Value {
-        let Some(reference) = schema["$ref"].as_str() else { return schema };
-        let target = reference.strip_prefix('#').and_then(|pointer| self.root.pointer(pointer));
-        target.unwrap_or(&Value::Null)
+    fn resolve<'s>(&self, schema: &'s Schema) -> Option<Cow<'s, Keywords>> {
+        let Schema::Keywords(keywords) = schema else { return None };
+        let Some(reference) = &keywords.reference else { return Some(Cow::Borrowed(keywords)) };
+        let target = self.root.pointer(reference.strip_prefix('#')?)?;
+        Keywords::deserialize(target).ok().map(Cow::Owned)
     }
 
     fn refuse(&mut self, what: Refused) {
@@ -118,23 +171,23 @@ impl<'a> Checker<'a> {
 }
 
 /// Looks up a key in `properties`, then in `patternProperties`.
-fn schema_of_key<'a>(schema: &'a Value, key: &str) -> Option<&'a Value> {
-    if let Some(named) = schema["properties"].get(key) {
+fn schema_of_key<'a>(schema: &'a Keywords, key: &str) -> Option<&'a Schema> {
+    if let Some(named) = schema.properties.get(key) {
         return Some(named);
     }
-    let patterns = schema["patternProperties"].as_object()?;
-    patterns.iter().find(|(pattern, _)| may_match(pattern)(key)).map(|(_, schema)| schema)
+    let mut patterns = schema.pattern_properties.iter();
+    patterns.find(|(pattern, _)| may_match(pattern)(key)).map(|(_, schema)| schema)
 }
 
 /// Describes what the schema expects instead of this value, without quoting the value.
-fn expected(schema: &Value, value: &Value) -> Option<String> {
-    if let Some(names) = type_names(schema)
-        && !names.iter().any(|name| is_of_type(name, value))
+fn expected(schema: &Keywords, value: &Value) -> Option<String> {
+    if let Some(types) = &schema.types
+        && !types.names().iter().any(|name| is_of_type(name, value))
     {
         return describe_types(schema);
     }
 
-    if let Some(choices) = schema["enum"].as_array()
+    if let Some(choices) = &schema.choices
         && !choices.contains(value)
     {
         let words = choices
@@ -151,76 +204,90 @@ fn expected(schema: &Value, value: &Value) -> Option<String> {
     }
 }
 
-fn expected_text(schema: &Value, text: &str) -> Option<String> {
+fn expected_text(schema: &Keywords, text: &str) -> Option<String> {
     let length = text.chars().count() as u64;
-    if schema["minLength"].as_u64().is_some_and(|least| length < least) {
+    if schema.min_length.is_some_and(|least| length < least) {
         return Some("a non-empty string".to_owned());
     }
-    if schema["maxLength"].as_u64().is_some_and(|most| length > most) {
-        return Some(format!("at most {} characters", schema["maxLength"]));
+    if let Some(most) = schema.max_length.filter(|most| length > *most) {
+        return Some(format!("at most {most} characters"));
     }
 
-    let pattern = schema["pattern"].as_str()?;
+    let pattern = schema.pattern.as_ref()?;
     if may_match(pattern)(text) {
         return None;
     }
-    Some(match schema["examples"][0].as_str() {
+    Some(match schema.examples[0].as_str() {
         Some(example) => format!("a value such as {}", sanitize(example)),
         None => format!("a string matching {pattern}"),
     })
 }
 
-fn expected_number(schema: &Value, number: f64) -> Option<String> {
-    if schema["minimum"].as_f64().is_some_and(|least| number < least) {
-        return Some(format!("{} or more", schema["minimum"]));
+fn expected_number(schema: &Keywords, number: f64) -> Option<String> {
+    if let Some(least) = &schema.minimum
+        && number < least.as_f64()?
+    {
+        return Some(format!("{least} or more"));
     }
-    if schema["maximum"].as_f64().is_some_and(|most| number > most) {
-        return Some(format!("{} or less", schema["maximum"]));
-    }
-    None
+    let most = schema.maximum.as_ref()?;
+    (number > most.as_f64()?).then(|| format!("{most} or less"))
 }
 
-fn expected_list(schema: &Value, items: &[Value]) -> Option<String> {
-    if schema["minItems"].as_u64().is_some_and(|least| (items.len() as u64) < least) {
-        return Some(format!("{} or more items", schema["minItems"]));
+fn expected_list(schema: &Keywords, items: &[Value]) -> Option<String> {
+    if let Some(least) = schema.min_items.filter(|least| (items.len() as u64) < *least) {
+        return Some(format!("{least} or more items"));
     }
 
     let repeats = items.iter().enumerate().any(|(index, item)| items[..index].contains(item));
-    (schema["uniqueItems"] == true && repeats).then(|| "a list without duplicates".to_owned())
+    (schema.unique_items && repeats).then(|| "a list without duplicates".to_owned())
 }
 
-/// `type` is one name or a list of names. `None` if the schema allows all types.
-fn type_names(schema: &Value) -> Option<&[Value]> {
-    match &schema["type"] {
-        Value::Array(names) => Some(names),
-        name @ Value::String(_) => Some(slice::from_ref(name)),
-        _ => None,
-    }
-}
-
-fn is_of_type(name: &Value, value: &Value) -> bool {
-    match name.as_str() {
-        Some("object") => value.is_object(),
-        Some("array") => value.is_array(),
-        Some("string") => value.is_string(),
-        Some("boolean") => value.is_boolean(),
-        Some("integer") => value.as_f64().is_some_and(|number| number.fract() == 0.0),
-        Some("number") => value.is_number(),
-        Some("null") => value.is_null(),
+fn is_of_type(name: &str, value: &Value) -> bool {
+    match name {
+        "object" => value.is_object(),
+        "array" => value.is_array(),
+        "string" => value.is_string(),
+        "boolean" => value.is_boolean(),
+        "integer" => value.as_f64().is_some_and(|number| number.fract() == 0.0),
+        "number" => value.is_number(),
+        "null" => value.is_null(),
         _ => true,
     }
 }
 
 /// The types that a schema allows, such as `a string or a number`.
-fn describe_types(schema: &Value) -> Option<String> {
-    let words = type_names(schema)?.iter().map(|name| match name.as_str() {
-        Some("object") => "a mapping",
-        Some("array") => "a list",
-        Some("string") => "a string",
-        Some("boolean") => "true or false",
-        Some("integer") => "a whole number",
-        Some("number") => "a number",
+fn describe_types(schema: &Keywords) -> Option<String> {
+    let words = schema.types.as_ref()?.names().iter().map(|name| match name.as_str() {
+        "object" => "a mapping",
+        "array" => "a list",
+        "string" => "a string",
+        "boolean" => "true or false",
+        "integer" => "a whole number",
+        "number" => "a number",
         _ => "nothing",
     });
     Some(words.collect::<Vec<_>>().join(" or "))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_unreadable_part_leaves_the_rest_checked() {
+        let schema = json!({
+            "definitions": {"count": {"type": ["integer", "null"], "minimum": 1}},
+            "properties": {
+                "odd": {"type": {"oneOf": []}},
+                "pair": {"items": [{"type": "string"}]},
+                "replicas": {"$ref": "#/definitions/count"},
+            },
+        });
+        let found = violations(&schema, &json!({"odd": 1, "pair": [1], "replicas": 0}));
+
+        let what = Refused::Value("1 or more".to_owned());
+        assert_eq!(found, [Violation { path: vec!["replicas".to_owned()], what }]);
+    }
 }

@@ -6,7 +6,8 @@ use serde_json::Value;
 use super::helm::chart_change::BUILTIN_PLUGINS;
 use super::{Profile, Warning};
 use crate::chart::ChartRef;
-use crate::chart::families::table::Path;
+use crate::chart::default_values::Path;
+use crate::chart::families::table::ShortcutValues;
 use crate::chart::settings::ProfileKeys;
 
 /// A shortcut that a profile uses.
@@ -76,6 +77,8 @@ impl Profile {
             family: self.chart_family(),
             has_resources: self.has_shortcut("resources"),
             has_configuration: self.has_shortcut("configuration"),
+            allows_resources: ShortcutValues::of_family(self.chart_family()).is_some()
+                && !self.values.contains_key("resources"),
         }
     }
 

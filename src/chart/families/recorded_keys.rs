@@ -2,8 +2,9 @@
 //! charts must read every key that mqctl sets, reserves or recommends.
 
 use super::ChartFamily;
-use super::table::{ForceBoot, Path};
+use super::table::ForceBoot;
 use crate::chart::POLICY;
+use crate::chart::default_values::Path;
 use crate::chart::version::{ALL, Version, VersionRange};
 
 const LINES: &str = include_str!("../../../tests/charts/dialect-rows");

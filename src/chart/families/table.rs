@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::hints::HintValues;
 use super::translation::Rows;
 use super::{BUILTIN, ChartFamily, ProfileField};
-pub(crate) use crate::chart::default_values::Path;
+use crate::chart::default_values::Path;
 use crate::chart::version::{ALL, Version, VersionRange};
 use crate::system::secret::SecretKind;
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::chart::families::table::Path;
+use crate::chart::default_values::Path;
 use crate::chart::find_in;
 
 /// The value that takes precedence over the registry of every image in a chart.

@@ -4,7 +4,7 @@ use std::mem;
 
 use serde_json::Value;
 
-use crate::chart::families::table::Path;
+use crate::chart::default_values::Path;
 use crate::chart::version::{Version, VersionRange, from};
 use crate::chart::{self, ChartRef, ExternalChart, IN_ORDER, PARALLEL, POLICY};
 use crate::profile::Profile;

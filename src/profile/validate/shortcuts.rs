@@ -6,7 +6,8 @@ use serde_json::{Map, Value, json};
 
 use super::raw::RawProfile;
 use super::tls::RawTls;
-use crate::chart::families::table::{Path, PluginFormat, ShortcutValues};
+use crate::chart::default_values::Path;
+use crate::chart::families::table::{PluginFormat, ShortcutValues};
 use crate::chart::{self, ChartRef};
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::Diagnostics;
