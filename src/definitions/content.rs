@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::document::text_field;
+use super::entry::{Queue, default_queue_type};
 use super::harm::Harm;
 use super::queue_types::QueueTypes;
 use super::{DefinitionsDiff, DefinitionsDocument, ImportPurpose, LeftOut, exported, left_out};
@@ -277,11 +278,11 @@ impl Definitions {
         let vhosts_with_type: Vec<Value> = self
             .document
             .entries("vhosts")
-            .filter(|vhost| vhost["metadata"]["default_queue_type"].is_string())
+            .filter(|vhost| default_queue_type(vhost).is_some())
             .collect();
 
         self.document.entries("queues").any(|queue| {
-            queue["arguments"]["x-queue-type"].is_null()
+            !Queue::of(&queue).has_argument("x-queue-type")
                 && vhosts_with_type.iter().all(|vhost| vhost["name"] != queue["vhost"])
         })
     }
@@ -428,12 +429,11 @@ fn remove_undefined_queue_type(vhost: &mut Value) {
 /// Returns whether it's normal for an export not to include this entry. Brokers create some entries
 /// themselves, and delete others once they're unused.
 fn may_be_missing(kind: &Kind, entry: &Value) -> bool {
+    let queue = Queue::of(entry);
     match kind.key {
-        "exchanges" => {
-            left_out::is_built_in(text_field(entry, "name")) || entry["auto_delete"] == true
-        }
+        "exchanges" => left_out::is_built_in(queue.name) || queue.is_auto_delete,
         "bindings" => text_field(entry, "source").is_empty(),
-        "queues" => entry["auto_delete"] == true || !entry["arguments"]["x-expires"].is_null(),
+        "queues" => queue.is_auto_delete || queue.has_argument("x-expires"),
         _ => false,
     }
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 
 use super::document::{entries, text_field, vhost_and_name};
+use super::entry::Queue;
 use super::limits::Policy;
 
 pub(crate) const KEY: &str = "delivery-limit";
@@ -89,7 +90,7 @@ pub(crate) fn of_unprotected_queues(
         let applied = [&policies, &operator_policies].map(|all| Policy::applied_to(queue, all));
         let values = |key: &str| -> Vec<&Value> {
             let from_policies = applied.iter().flatten().filter_map(|policy| policy.value(key));
-            from_policies.chain(queue["arguments"].get(format!("x-{key}"))).collect()
+            from_policies.chain(Queue::of(queue).arguments.get(format!("x-{key}"))).collect()
         };
 
         if values("dead-letter-exchange").is_empty() {
@@ -102,5 +103,5 @@ pub(crate) fn of_unprotected_queues(
 }
 
 fn is_of_type(queue: &Value, kind: &str) -> bool {
-    queue["arguments"]["x-queue-type"].as_str().or(queue["type"].as_str()) == Some(kind)
+    Queue::of(queue).kind() == Some(kind)
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use serde_json::{Map, Value, json};
 
 use super::document::text_field;
+use super::entry::{Queue, default_queue_type};
 use super::exported::pairs;
 use super::fault::Fault;
 use super::keys::{self, Repetitions};
@@ -302,19 +303,19 @@ impl<'a> Checker<'a> {
     fn check_queues(&mut self) {
         let default_types = self.default_queue_types();
 
-        for (index, queue) in self.imported("queues") {
-            let name = text_field(&queue, "name");
-            let arguments = &queue["arguments"];
+        for (index, entry) in self.imported("queues") {
+            let queue = Queue::of(&entry);
+            let name = queue.name;
             let path = format!("queues/{index}/arguments");
 
-            if let Some(kind) = arguments["x-queue-type"].as_str() {
+            if let Some(kind) = queue.declared_type {
                 self.check_queue_type(format!("{path}/x-queue-type"), name, kind);
             }
 
-            let default_type = default_types.get(text_field(&queue, "vhost"));
+            let default_type = default_types.get(text_field(&entry, "vhost"));
             self.check_arguments(&path, &queue, default_type.map(String::as_str));
 
-            if !arguments["x-ha-policy"].is_null() && self.version().0 >= Series(4, 0) {
+            if queue.has_argument("x-ha-policy") && self.version().0 >= Series(4, 0) {
                 let text = format!(
                     "queue `{name}`: RabbitMQ 4.0 removed mirrored queues; use \
                      `x-queue-type: quorum`"
@@ -328,9 +329,7 @@ impl<'a> Checker<'a> {
     fn default_queue_types(&self) -> HashMap<String, String> {
         let mut types = HashMap::new();
         for vhost in self.content.entries("vhosts") {
-            if let Some(kind @ ("classic" | "quorum" | "stream")) =
-                vhost["metadata"]["default_queue_type"].as_str()
-            {
+            if let Some(kind @ ("classic" | "quorum" | "stream")) = default_queue_type(&vhost) {
                 types.insert(text_field(&vhost, "name").to_owned(), kind.to_owned());
             }
         }
@@ -351,14 +350,13 @@ impl<'a> Checker<'a> {
 
     /// Reports the arguments that the queue's type doesn't support. Where the outcome depends on
     /// the brokers, that's only a warning.
-    fn check_arguments(&mut self, path: &str, queue: &Value, default_type: Option<&str>) {
-        let name = text_field(queue, "name");
-        let arguments = &queue["arguments"];
+    fn check_arguments(&mut self, path: &str, queue: &Queue<'_>, default_type: Option<&str>) {
+        let Queue { name, arguments, .. } = queue;
 
         // An import applies default queue types from 3.11 on.
         let default_type =
             if self.version().0 < Series(3, 11) { Some("classic") } else { default_type };
-        let known_type = arguments["x-queue-type"].as_str().or(default_type);
+        let known_type = queue.declared_type.or(default_type);
         let kind = known_type.unwrap_or(self.likely_queue_type);
 
         for key in arguments.as_object().into_iter().flat_map(Map::keys) {
@@ -382,12 +380,10 @@ impl<'a> Checker<'a> {
 
     fn check_transient_queues(&mut self) {
         let mut transient = Vec::new();
-        for (index, queue) in self.content.entries("queues").enumerate() {
-            if queue["durable"] == false
-                && queue["auto_delete"] != true
-                && queue["exclusive"] != true
-            {
-                transient.push((index, text_field(&queue, "name").to_owned()));
+        for (index, entry) in self.content.entries("queues").enumerate() {
+            let queue = Queue::of(&entry);
+            if !queue.is_durable && !queue.is_auto_delete && !queue.is_exclusive {
+                transient.push((index, queue.name.to_owned()));
             }
         }
 

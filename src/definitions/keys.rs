@@ -7,6 +7,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use serde_json::{Value, json};
 
+use super::entry::Queue;
 use super::fault::{Fault, Weight};
 use super::pairs::Pairs;
 use super::{DefinitionsDocument, KINDS, Kind, known};
@@ -113,7 +114,7 @@ fn repeated_in(field: &str, text: &str) -> Option<Fault> {
 /// `default_type` is what a queue without `x-queue-type` becomes. An export lists whatever the
 /// applications declared, and may come from brokers with another default.
 pub(super) fn in_queue(queue: &Value, default_type: &str, is_export: bool) -> Vec<Fault> {
-    let declared = queue["arguments"]["x-queue-type"].as_str();
+    let Queue { arguments, declared_type: declared, .. } = Queue::of(queue);
     let actual = declared.unwrap_or(default_type);
     let other_type = |path: String, value: &Value| {
         let meant = meant_type(value).filter(|meant| meant_type(&actual.into()) != Some(meant))?;
@@ -129,7 +130,7 @@ pub(super) fn in_queue(queue: &Value, default_type: &str, is_export: bool) -> Ve
         faults.extend(other_type("type".to_owned(), &queue["type"]));
     }
 
-    let arguments = queue["arguments"].as_object().filter(|_| !is_export);
+    let arguments = arguments.as_object().filter(|_| !is_export);
     for (key, value) in arguments.into_iter().flatten() {
         let path = || format!("arguments/{}", sanitize(key));
         match meant_argument(key) {

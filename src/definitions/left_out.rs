@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use serde_json::Value;
 
 use super::document::text_field;
+use super::entry::Queue;
 use super::exported::pairs;
 use super::{DefinitionsDocument, KINDS};
 use crate::rabbitmq::users::GUEST;
@@ -219,12 +220,13 @@ pub(super) fn restricts(permission: &Value) -> bool {
 
 /// Non-durable queues count as temporary, because RabbitMQ 4.3 rejects them unless they're
 /// exclusive.
-fn is_temporary(queue: &Value, keeps_auto_delete: bool) -> bool {
-    let is_server_named = text_field(queue, "name").starts_with("amq.");
+fn is_temporary(entry: &Value, keeps_auto_delete: bool) -> bool {
+    let queue = Queue::of(entry);
+    let is_server_named = queue.name.starts_with("amq.");
     is_server_named
-        || queue["exclusive"] == true
-        || queue["durable"] == false
-        || (queue["auto_delete"] == true && !keeps_auto_delete)
+        || queue.is_exclusive
+        || !queue.is_durable
+        || (queue.is_auto_delete && !keeps_auto_delete)
 }
 
 /// Removes the entries that shouldn't be imported, and returns their counts and names.

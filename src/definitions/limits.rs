@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::document::text_field;
+use super::entry::Queue;
 use super::exported::{is_same, pairs};
 use super::{Definitions, DefinitionsDocument, KINDS, Kind};
 use crate::rabbitmq::definitions::Identity;
@@ -35,6 +36,7 @@ pub(super) struct Policy {
     vhost: Value,
     /// Contains `pattern`, `apply-to`, `priority` and `definition`.
     fields: Value,
+    priority: i64,
     matches: Box<dyn Fn(&str) -> bool>,
 }
 
@@ -54,6 +56,7 @@ impl Policy {
             is_from_operator: kind.key == "parameters",
             vhost: entry["vhost"].clone(),
             matches: Box::new(may_match(fields["pattern"].as_str()?)),
+            priority: fields["priority"].as_i64().unwrap_or(0),
             fields,
         })
     }
@@ -66,11 +69,15 @@ impl Policy {
     /// The matching policy with the highest priority.
     pub(super) fn applied_to<'a>(queue: &Value, policies: &'a [Self]) -> Option<&'a Self> {
         let matching = policies.iter().filter(|policy| policy.applies_to("queues", queue));
-        matching.max_by_key(|policy| policy.fields["priority"].as_i64().unwrap_or(0))
+        matching.max_by_key(|policy| policy.priority)
     }
 
     pub(super) fn value(&self, key: &str) -> Option<&Value> {
-        pairs(&self.fields["definition"])?.get(key).copied()
+        self.definition().get(key).copied()
+    }
+
+    fn definition(&self) -> BTreeMap<&str, &Value> {
+        pairs(&self.fields["definition"]).unwrap_or_default()
     }
 
     fn all_in(document: &DefinitionsDocument) -> Vec<Self> {
@@ -93,7 +100,7 @@ impl Policy {
 
     /// `kind` is `queues` or `exchanges`. A queue of unknown type matches every type.
     pub(super) fn applies_to(&self, kind: &str, entry: &Value) -> bool {
-        let queue_type = entry["arguments"]["x-queue-type"].as_str().or(entry["type"].as_str());
+        let queue_type = Queue::of(entry).kind();
         let fits_kind = match self.fields["apply-to"].as_str().unwrap_or("all") {
             "all" => true,
             target @ ("queues" | "exchanges") => target == kind,
@@ -107,7 +114,7 @@ impl Policy {
 
     /// A negative `delivery-limit` turns the limit off.
     fn limits(&self) -> BTreeMap<&str, &Value> {
-        let mut keys = pairs(&self.fields["definition"]).unwrap_or_default();
+        let mut keys = self.definition();
         let drops_oldest = keys.get("overflow").is_none_or(|overflow| **overflow == "drop-head");
         keys.retain(|key, value| {
             let deletes = AGE_LIMITS.contains(key) || (drops_oldest && LENGTH_LIMITS.contains(key));
@@ -136,7 +143,7 @@ impl Policy {
     }
 
     fn safeguards(&self) -> Vec<&'static str> {
-        let keys = pairs(&self.fields["definition"]).unwrap_or_default();
+        let keys = self.definition();
         SAFEGUARDS
             .into_iter()
             .filter(|key| keys.get(key).is_some_and(|value| **value != "drop-head"))
@@ -287,7 +294,7 @@ fn effective<'a>(
         .iter()
         .filter(|policy| policy.is_from_operator == is_from_operator)
         .filter(|policy| policy.applies_to(kind.key, entry))
-        .max_by_key(|policy| (policy.fields["priority"].as_i64().unwrap_or(0), &policy.description))
+        .max_by_key(|policy| (policy.priority, &policy.description))
 }
 
 fn quoted_name(entry: &Value) -> String {

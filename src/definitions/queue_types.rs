@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use super::delivery_limit;
+use super::document::{entries, vhost_and_name};
+use super::entry::{Queue, default_queue_type};
 use crate::chart::set;
-
-pub(crate) use super::document::{entries, vhost_and_name};
 
 /// Lets a client declare an existing quorum queue with `x-queue-type: classic`.
 pub const RELAXED_CHECKS: &str =
@@ -97,7 +97,7 @@ fn convert(definitions: &mut Map<String, Value>, has_delivery_limit: bool) -> Co
     // A client that doesn't specify a type gets the virtual host's default, which must match the
     // existing queue.
     for vhost in entries_mut(definitions, "vhosts") {
-        if vhost["metadata"]["default_queue_type"] != "stream" {
+        if default_queue_type(vhost) != Some("stream") {
             set(vhost, &["metadata", "default_queue_type"], "quorum".into());
         }
     }
@@ -138,7 +138,7 @@ fn convert(definitions: &mut Map<String, Value>, has_delivery_limit: bool) -> Co
 fn convert_queue(queue: &mut Value) -> Vec<String> {
     let mut differences = Vec::new();
     if !is_convertible(queue) {
-        if is_classic(queue) && queue["auto_delete"] == true {
+        if is_classic(queue) && Queue::of(queue).is_auto_delete {
             differences.push("auto-delete queues will stay classic".to_owned());
         }
         return differences;
@@ -169,14 +169,16 @@ fn convert_policy(entry: &mut Value) -> Vec<String> {
     let is_operator_policy = entry["component"] == "operator_policy";
     let policy = if is_operator_policy { &mut entry["value"] } else { entry };
 
-    if policy["apply-to"] == "classic_queues" {
-        policy["apply-to"] = "queues".into();
-        differences
-            .push("these classic queue policies will apply to all matching queues".to_owned());
-    } else if policy["apply-to"] == "quorum_queues" {
-        differences.push(
+    match policy["apply-to"].as_str() {
+        Some("classic_queues") => {
+            policy["apply-to"] = "queues".into();
+            differences
+                .push("these classic queue policies will apply to all matching queues".to_owned());
+        }
+        Some("quorum_queues") => differences.push(
             "these quorum queue policies will also apply to matching converted queues".to_owned(),
-        );
+        ),
+        _ => {}
     }
 
     let Some(Value::Object(definition)) = policy.get_mut("definition") else { return differences };
@@ -216,12 +218,12 @@ fn is_classic_key(key: &str) -> bool {
 }
 
 fn is_classic(queue: &Value) -> bool {
-    let kind = queue["arguments"]["x-queue-type"].as_str().or(queue["type"].as_str());
-    matches!(kind, None | Some("classic" | "rabbit_classic_queue"))
+    matches!(Queue::of(queue).kind(), None | Some("classic" | "rabbit_classic_queue"))
 }
 
-fn is_convertible(queue: &Value) -> bool {
-    is_classic(queue) && queue["durable"] != false && queue["auto_delete"] != true
+fn is_convertible(entry: &Value) -> bool {
+    let queue = Queue::of(entry);
+    is_classic(entry) && queue.is_durable && !queue.is_auto_delete
 }
 
 fn entries_mut<'a>(definitions: &'a mut Map<String, Value>, kind: &str) -> &'a mut [Value] {

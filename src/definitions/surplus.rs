@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::diff::has_same_properties;
 use super::document::text_field;
+use super::entry::Queue;
 use super::exported::{pairs, tags};
 use super::left_out::{ImportFilter, ImportPurpose, Reason, is_built_in, qualified_name};
 use super::{Definitions, DefinitionsDocument, KINDS, Kind};
@@ -169,9 +170,9 @@ impl<'a> Protected<'a> {
 
 /// Returns whether a queue or exchange exists only for one client, or only while it's in use.
 fn belongs_to_connection(entry: &Value) -> bool {
-    let name = text_field(entry, "name");
-    entry["auto_delete"] == true
-        || entry["durable"] == false
-        || pairs(&entry["arguments"]).is_some_and(|arguments| arguments.contains_key("x-expires"))
+    let Queue { name, arguments, is_durable, is_auto_delete, .. } = Queue::of(entry);
+    is_auto_delete
+        || !is_durable
+        || pairs(arguments).is_some_and(|arguments| arguments.contains_key("x-expires"))
         || PLUGIN_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }

@@ -12,8 +12,8 @@ use crate::text::Command;
 /// Returns the problems with one user. The messages never include a password or hash.
 pub(super) fn faults(user: &Value, version: Option<&str>) -> Vec<Fault> {
     let name = text_field(user, "name");
-    let is_administrator =
-        user["tags"].to_string().contains("administrator") || user["administrator"] == true;
+    let (tags, administrator) = (&user["tags"], &user["administrator"]);
+    let is_administrator = tags.to_string().contains("administrator") || *administrator == true;
     let who =
         if is_administrator { format!("administrator `{name}`") } else { format!("user `{name}`") };
 
@@ -21,11 +21,11 @@ pub(super) fn faults(user: &Value, version: Option<&str>) -> Vec<Fault> {
     if !user["password"].is_null() && !user["password_hash"].is_null() {
         let text = format!("{who} has both `password` and `password_hash`; remove one of them");
         faults.push(Fault::error("password", text));
-    } else if user["tags"].is_null() && user["administrator"].is_null() {
+    } else if tags.is_null() && administrator.is_null() {
         let text =
             format!("{who} has no `tags` field, which RabbitMQ requires; add `\"tags\": []`");
         faults.push(Fault::error("tags", text));
-    } else if !user["tags"].is_null() && !are_tags(&user["tags"]) {
+    } else if !tags.is_null() && !are_tags(tags) {
         let text =
             format!("the tags for {who} must be a list of strings, such as `[\"monitoring\"]`");
         faults.push(Fault::error("tags", text));

@@ -9,6 +9,7 @@ use crate::chart::{self, ChartRef};
 use crate::context::Context;
 use crate::definitions::DefinitionsFile;
 use crate::definitions::delivery_limit::{self, FALLBACK, KEY, VERY_LARGE};
+use crate::definitions::document;
 use crate::definitions::queue_types::{self, Conversion, QueueTypes, RELAXED_CHECKS};
 use crate::error::{ErrorKind, Failure};
 use crate::operations::migration::planner::QueueChange;
@@ -169,9 +170,9 @@ fn edit_for_file(profile: &Profile, lifted_policies: &[String]) -> Option<String
     // A file that can't be read may own any of them.
     if let Ok(content) = definitions.read() {
         let map = content.document.to_map();
-        let policies = queue_types::entries(&map, "policies").iter();
+        let policies = document::entries(&map, "policies").iter();
         let lacking = policies.filter(|policy| policy["definition"][KEY].is_null());
-        let owned: Vec<String> = lacking.map(queue_types::vhost_and_name).collect();
+        let owned: Vec<String> = lacking.map(document::vhost_and_name).collect();
         names.retain(|name| owned.contains(name));
     }
 
