@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::secret_readers::SecretKey;
 use crate::context::Context;
+use crate::kube::api::ApiError;
 use crate::kube::kubectl;
 use crate::kube::objects::pod::{ContainerStatus, Pod};
 use crate::kube::target::Target;
@@ -74,7 +75,7 @@ impl PasswordChange {
 /// An application that may have a user's old password.
 #[derive(Clone, Debug)]
 pub(crate) struct Holder {
-    /// Its workload, or its address.
+    /// Its workload, its address, or the namespace that couldn't be searched.
     pub(crate) application: String,
     workload: Option<Workload>,
     pub(crate) user: String,
@@ -84,18 +85,30 @@ pub(crate) struct Holder {
     pub(crate) secret: Option<String>,
     /// Whether it has a connection from before the change, or one that can't be traced may be its.
     pub(crate) is_connected: bool,
+    /// Why a namespace's pods couldn't be listed, if this stands in for all applications there.
+    pub(crate) unlisted: Option<ApiError>,
 }
 
 impl Holder {
     /// What it has, such as ``has the old password for `shop` ``.
     pub(crate) fn describe(&self) -> String {
         let user = &self.user;
-        match &self.secret {
-            Some(secret) => format!(
+        match (&self.secret, &self.unlisted) {
+            (Some(secret), _) => format!(
                 "still has the old password for `{user}`, which it read from Secret `{secret}` when it started"
             ),
-            None => format!("connected as `{user}` before that password changed"),
+            (None, Some(reason)) => format!(
+                "could still have the old password for `{user}` (cannot list the pods: {})",
+                one_line(reason.message())
+            ),
+            (None, None) => format!("connected as `{user}` before that password changed"),
         }
+    }
+
+    /// Whether closing its connections needs the release name. A user who isn't allowed to list the
+    /// pods only gets a warning, because trying again wouldn't help.
+    pub(crate) fn needs_confirmation(&self) -> bool {
+        self.secret.is_some() || self.unlisted.as_ref().is_some_and(|it| !it.is_out_of_reach())
     }
 
     pub(crate) fn restart(&self, target: &Target) -> Option<Command> {
@@ -105,7 +118,7 @@ impl Holder {
 
 /// Asks the brokers in `pods` about the clients that are `wanted`. Makes no call without `changes`.
 /// If a broker doesn't respond, any pod with an old password may be connected to it. A namespace
-/// whose pods can't be read contributes only its connections.
+/// whose pods can't be listed counts as one more holder.
 pub(crate) fn find_holders(
     context: &Context,
     target: &Target,
@@ -130,7 +143,8 @@ pub(crate) fn find_holders(
     let holders = changes.iter().flat_map(|change| {
         let is_incomplete = clients.brokers.len() < pods.len();
         let connections = Connections { is_incomplete, ..Connections::of(&clients, change, now) };
-        holders_of(change, &connections, &fetch_readers(context, target, change))
+        let (readers, unlisted) = fetch_readers(context, target, change);
+        holders_of(change, &connections, &readers, unlisted)
     });
     holders.collect()
 }
@@ -184,14 +198,26 @@ struct Reader {
     secret: String,
 }
 
-fn fetch_readers(context: &Context, target: &Target, change: &PasswordChange) -> Vec<Reader> {
+/// The namespaces whose pods couldn't be listed, with the reasons.
+type Unlisted = BTreeMap<String, ApiError>;
+
+fn fetch_readers(
+    context: &Context,
+    target: &Target,
+    change: &PasswordChange,
+) -> (Vec<Reader>, Unlisted) {
     let namespaces: BTreeSet<&String> = change.places.iter().map(|key| &key.namespace).collect();
 
-    let mut readers = Vec::new();
+    let (mut readers, mut unlisted) = (Vec::new(), Unlisted::new());
     for namespace in namespaces {
         let list =
             kubectl::list_all(&Target { namespace: namespace.clone(), ..target.clone() }, "pods");
-        for pod in context.tools.read_large::<Pod>(&list).unwrap_or_default() {
+        let pods = context.tools.read_large::<Pod>(&list).unwrap_or_else(|reason| {
+            unlisted.insert(namespace.clone(), reason);
+            Vec::new()
+        });
+
+        for pod in pods {
             let workload = Workload::of_pod(&pod.metadata);
             let is_broker = *namespace == target.namespace
                 && workload == Workload::new("StatefulSet", namespace, &target.stateful_set);
@@ -206,7 +232,7 @@ fn fetch_readers(context: &Context, target: &Target, change: &PasswordChange) ->
             }
         }
     }
-    readers
+    (readers, unlisted)
 }
 
 /// Kubernetes reads a container's variables again whenever it restarts that container.
@@ -227,6 +253,7 @@ fn holders_of(
     change: &PasswordChange,
     connections: &Connections,
     readers: &[Reader],
+    unlisted: Unlisted,
 ) -> Vec<Holder> {
     let holder = |application: &String, workload: Option<&Workload>| Holder {
         application: application.clone(),
@@ -235,6 +262,7 @@ fn holders_of(
         changed: change.time,
         secret: None,
         is_connected: true,
+        unlisted: None,
     };
 
     let mut holders = BTreeMap::new();
@@ -252,6 +280,17 @@ fn holders_of(
             ..holder(&application, Some(&reader.workload))
         };
         holders.insert(application, found);
+    }
+
+    for (namespace, reason) in unlisted {
+        let application = one_line(&format!("an application in namespace `{namespace}`"));
+        let mut connected = connections.older.values().flatten();
+        let unknown = Holder {
+            is_connected: has_untraced || connected.any(|it| it.namespace == namespace),
+            unlisted: Some(reason),
+            ..holder(&application, None)
+        };
+        holders.insert(application, unknown);
     }
     holders.into_values().collect()
 }
@@ -272,7 +311,27 @@ mod tests {
 
         for is_incomplete in [false, true] {
             let connections = Connections { is_incomplete, ..Connections::default() };
-            assert_eq!(holders_of(&change, &connections, &readers)[0].is_connected, is_incomplete);
+            let holders = holders_of(&change, &connections, &readers, Unlisted::new());
+            assert_eq!(holders[0].is_connected, is_incomplete);
         }
+    }
+
+    #[test]
+    fn an_unlisted_namespace_matters_if_it_has_an_old_connection() {
+        let time = Timestamp::read("2027-01-01T00:00:00Z").unwrap();
+        let change = PasswordChange { user: "shop".to_owned(), time, places: Vec::new() };
+        let shop = Workload::new("StatefulSet", "apps", "shop");
+        let older = BTreeMap::from([(shop.to_string(), Some(shop))]);
+        let connections = Connections { older, ..Connections::default() };
+
+        let judge = |namespace: &str, reason: ApiError| {
+            let unlisted = Unlisted::from([(namespace.to_owned(), reason)]);
+            let holders = holders_of(&change, &connections, &[], unlisted);
+            let unknown = holders.iter().find(|it| it.unlisted.is_some()).unwrap();
+            (unknown.is_connected, unknown.needs_confirmation())
+        };
+        assert_eq!(judge("apps", ApiError::Other("broken".to_owned())), (true, true));
+        assert_eq!(judge("apps", ApiError::Forbidden("denied".to_owned())), (true, false));
+        assert!(!judge("other", ApiError::Other("broken".to_owned())).0);
     }
 }

@@ -67,6 +67,17 @@ fn a_restart_that_locks_out_an_application_needs_the_name() {
 }
 
 #[test]
+fn a_failed_list_of_pods_does_not_clear_an_application() {
+    let world = with_client(rotated(), &mailer(LONG_AGO, true), &connected());
+    let list = "kubectl * --namespace shop get pods*";
+    world.forget_responses(list);
+    world.respond(list, 1, "", "Error from server (InternalError): the list is broken");
+
+    let refusal = assert_refusal(&world.run(&["stop", "prodmq", "--yes"]), 64);
+    assert!(refusal.contains("an application in namespace `shop` may be locked out"), "{refusal}");
+}
+
+#[test]
 fn any_other_old_connection_is_only_mentioned() {
     let world = with_client(rotated(), &mailer(LONG_AGO, false), &connected());
     let run = world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);

@@ -92,7 +92,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let probes = pods.iter().zip(&probes).map(|(pod, reply)| Some(ProbeOutput::new(pod, reply)));
     let mut outputs = PodOutput { logs, probes: probes.collect(), failed };
     fetch_unready_details(context, release, &mut state, &mut outputs)?;
-    fetch_volume_nodes(&context.tools, release, &mut state)?;
+    fetch_volume_nodes(&context.tools, release, &mut state);
 
     symptoms::redact_messages(&mut state.pods, state.events.as_mut_slice(), |text| {
         redactor.redact(text)
@@ -153,7 +153,12 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     snapshot.misread_definitions = DefinitionsFile::misread_in(&release.profile);
     snapshot.password_changes = PasswordChange::all(release, &snapshot.cluster);
     let fetch = || fetch_old_passwords(context, release, &snapshot);
-    snapshot.old_passwords = context.tools.local.unrecorded(fetch);
+    for holder in context.tools.local.unrecorded(fetch) {
+        match holder.unlisted.as_ref().map(|reason| FailedRead::of_optional("pods", reason)) {
+            Some(failed) => snapshot.add_failed_reads(failed.as_slice()),
+            None => snapshot.old_passwords.push(holder),
+        }
+    }
 
     investigate_trouble(context, &mut redactor, &mut snapshot);
 
@@ -388,7 +393,7 @@ fn fetch_unready_details(
             replies.next().transpose()?.map(|reply| ProbeOutput::new(pod, &reply));
     }
     if needs_events {
-        outputs.failed.extend(state.fetch_events(&context.tools, target, EventScope::WithNodes)?);
+        outputs.failed.extend(state.fetch_events(&context.tools, target, EventScope::WithNodes));
     }
     Ok(())
 }
