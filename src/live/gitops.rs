@@ -6,11 +6,13 @@
 
 use std::fmt;
 
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use crate::kube::api::Checked;
 use crate::kube::kubectl;
-use crate::kube::objects::{Metadata, annotation};
+use crate::kube::objects::{self, Metadata};
 use crate::kube::op::Op;
 use crate::kube::target::{INSTANCE, Target};
 use crate::kube::tools::Tools;
@@ -160,29 +162,37 @@ impl SyncObject {
     }
 
     fn patch(&self, is_suspended: bool, release: Option<&Target>) -> String {
-        let mut patch = if self.kind == SyncKind::Application {
-            json!({"metadata": {"annotations": {SKIP_RECONCILE: is_suspended.then_some("true")}}})
-        } else {
-            json!({"spec": {"suspend": is_suspended.then_some(true)}})
-        };
-
         let owner = release.filter(|_| is_suspended).map(owner);
-        patch["metadata"]["annotations"][SUSPENDED_FOR] = json!(owner);
+        let patch = if self.kind == SyncKind::Application {
+            let skip = is_suspended.then_some("true");
+            json!({"metadata": {"annotations": {SKIP_RECONCILE: skip, SUSPENDED_FOR: owner}}})
+        } else {
+            json!({
+                "metadata": {"annotations": {SUSPENDED_FOR: owner}},
+                "spec": {"suspend": is_suspended.then_some(true)},
+            })
+        };
         patch.to_string()
     }
 
     /// Interprets the object as the API server returns it.
     pub(crate) fn state(&self, object: &Value, target: &Target) -> SyncState {
-        let (is_automatic, is_suspended) = if self.kind == SyncKind::Application {
-            let automated = &object["spec"]["syncPolicy"]["automated"];
-            let is_syncing = object["operation"].is_object();
-            let is_automatic = automated.is_object() && automated["enabled"] != false;
-            (is_automatic || is_syncing, annotation(object, SKIP_RECONCILE) == Some("true"))
-        } else {
-            (true, object["spec"]["suspend"] == true)
+        let Ok(Controls { metadata, spec, operation }) = objects::parse(object) else {
+            return SyncState::Unknown;
         };
 
-        if is_suspended && annotation(object, SUSPENDED_FOR) == Some(&owner(target)) {
+        let (is_automatic, is_suspended) = if self.kind == SyncKind::Application {
+            let is_automatic =
+                spec.sync_policy.automated.is_some_and(|it| it.enabled != Some(false));
+            (
+                is_automatic || operation.is_some(),
+                metadata.annotation(SKIP_RECONCILE) == Some("true"),
+            )
+        } else {
+            (true, spec.suspend)
+        };
+
+        if is_suspended && metadata.annotation(SUSPENDED_FOR) == Some(&owner(target)) {
             SyncState::SuspendedByMqctl
         } else if is_automatic && !is_suspended {
             SyncState::Active
@@ -190,6 +200,33 @@ impl SyncObject {
             SyncState::Paused
         }
     }
+}
+
+/// The fields of an Argo CD or Flux object that say whether it syncs.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Controls {
+    metadata: Metadata,
+    spec: ControlsSpec,
+    /// Set while Argo CD is syncing.
+    operation: Option<IgnoredAny>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ControlsSpec {
+    suspend: bool,
+    sync_policy: SyncPolicy,
+}
+
+#[derive(Default, Deserialize)]
+struct SyncPolicy {
+    automated: Option<Automation>,
+}
+
+#[derive(Deserialize)]
+struct Automation {
+    enabled: Option<bool>,
 }
 
 /// The Application's namespace and name. Before version 3, Argo CD only set the label that most

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::state::BrokerPod;
-use crate::kube::kubectl;
 use crate::kube::objects::disruption_budget::DisruptionBudget;
 use crate::kube::objects::node::Node;
 use crate::kube::target::Target;
@@ -35,8 +34,9 @@ pub(crate) fn fetch_evictions(tools: &Tools, target: &Target, pods: &[BrokerPod]
         return Vec::new();
     }
 
-    let list = kubectl::list_all(target, "poddisruptionbudgets");
-    let Ok(budgets) = tools.read(&list).parse::<DisruptionBudget>() else { return Vec::new() };
+    let Ok(budgets) = tools.api(target).list::<DisruptionBudget>().require() else {
+        return Vec::new();
+    };
 
     let mut evictions = Vec::new();
     for pod in pods.iter().filter(|pod| pod.object.metadata.deletion_timestamp.is_none()) {

@@ -8,6 +8,8 @@ use super::journal::Rebuild;
 use super::state::{BrokerPod, ClusterState};
 use crate::chart::ResourceNames;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::objects;
+use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::target::Target;
 use crate::profile::{Profile, Release, is_valid_tag, record};
 use crate::system::yaml;
@@ -173,7 +175,7 @@ impl ClusterState {
         // A recovery changes `replicas` to hold brokers back.
         let recovery = self.journal.recovery.as_ref();
         if let Some(size) =
-            recovery.and_then(|recovery| replicas_in(recovery.stateful_set.manifest()))
+            recovery.and_then(|recovery| plausible(recovery.stateful_set.replicas()?))
         {
             return size;
         }
@@ -184,7 +186,8 @@ impl ClusterState {
         let Some(set) = &self.stateful_set else {
             let highest_pod = self.pods.iter().filter_map(BrokerPod::ordinal).max();
             let orphans = highest_pod.and_then(|ordinal| plausible(ordinal + 1)).unwrap_or(0);
-            let saved = self.manifest().as_ref().and_then(replicas_in);
+            let saved = self.manifest().and_then(|set| objects::parse::<StatefulSet>(&set).ok());
+            let saved = saved.and_then(|set| plausible(set.spec.replicas?));
             return saved.unwrap_or(last_known.max(orphans));
         };
 
@@ -219,10 +222,6 @@ impl ClusterState {
         let text = record::decode(self.secret_annotations.profile.as_ref()?)?;
         plausible(yaml::parse_lenient(&text).ok()?["replicas"].as_u64()?)
     }
-}
-
-fn replicas_in(manifest: &Value) -> Option<u32> {
-    plausible(manifest["spec"]["replicas"].as_u64()?)
 }
 
 fn plausible(size: impl TryInto<u32>) -> Option<u32> {

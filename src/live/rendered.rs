@@ -3,13 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::helm::manifest_diff::object_name;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::manifest::{self, Manifest, Unreadable};
 use crate::kube::objects::stateful_set::StatefulSet;
-use crate::kube::objects::{self, rabbitmq_cluster};
+use crate::kube::objects::{self, Kind, Resource, rabbitmq_cluster};
 use crate::profile::Release;
 use crate::rabbitmq::plugins;
 use crate::rabbitmq::protocols::{CORE, PROTOCOLS, Protocol};
@@ -24,6 +25,40 @@ pub(crate) struct RenderedRelease {
     objects: Vec<Value>,
     /// Includes the one that the operator would create.
     stateful_sets: Vec<StatefulSet>,
+    clusters: Vec<Cluster>,
+}
+
+/// The fields of a RabbitmqCluster that decide which listeners the brokers open.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Cluster {
+    spec: ClusterSpec,
+}
+
+impl Resource for Cluster {
+    const KIND: Kind = Kind::RabbitmqCluster;
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ClusterSpec {
+    rabbitmq: BrokerSettings,
+    tls: TlsSettings,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct BrokerSettings {
+    additional_plugins: Vec<String>,
+    additional_config: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct TlsSettings {
+    secret_name: Option<String>,
+    #[serde(rename = "disableNonTLSListeners")]
+    is_required: bool,
 }
 
 impl RenderedRelease {
@@ -32,10 +67,12 @@ impl RenderedRelease {
     }
 
     /// # Errors
-    /// A field of a StatefulSet has the wrong type. To a guard, it would seem not to exist.
+    /// A field of a StatefulSet or RabbitmqCluster has the wrong type. To a guard, it would seem
+    /// not to exist.
     pub(crate) fn new(objects: Vec<Value>) -> Result<Self, Unreadable> {
         let stateful_sets = manifest::all_among(&rabbitmq_cluster::with_stateful_sets(&objects))?;
-        Ok(Self { objects, stateful_sets })
+        let clusters = manifest::all_among(&objects)?;
+        Ok(Self { objects, stateful_sets, clusters })
     }
 
     pub(crate) fn objects(&self) -> &[Value] {
@@ -84,9 +121,8 @@ impl RenderedRelease {
         }
         lists.extend(files.iter().map(Secret::reveal));
 
-        for cluster in self.of_kind(rabbitmq_cluster::KIND) {
-            let names = cluster["spec"]["rabbitmq"]["additionalPlugins"].as_array();
-            lists.extend(names.into_iter().flatten().filter_map(Value::as_str));
+        for cluster in &self.clusters {
+            lists.extend(cluster.spec.rabbitmq.additional_plugins.iter().map(String::as_str));
         }
         lists.into_iter().flat_map(plugins::parse_list).collect()
     }
@@ -111,15 +147,14 @@ impl RenderedRelease {
         let default = (!protocol.uses_tls()).then_some(protocol.usual_port);
 
         // The operator writes the listener settings itself.
-        if let Some(cluster) = self.of_kind(rabbitmq_cluster::KIND).next() {
-            let (tls, rabbitmq) = (&cluster["spec"]["tls"], &cluster["spec"]["rabbitmq"]);
+        if let Some(cluster) = self.clusters.first() {
+            let ClusterSpec { tls, rabbitmq } = &cluster.spec;
             let own = match default {
-                None if tls["secretName"].is_string() => protocol.usual_setting(),
-                Some(_) if tls["disableNonTLSListeners"] == true => format!("{prefix} = none"),
+                None if tls.secret_name.is_some() => protocol.usual_setting(),
+                Some(_) if tls.is_required => format!("{prefix} = none"),
                 _ => String::new(),
             };
-            let additional = rabbitmq["additionalConfig"].as_str().unwrap_or_default();
-            return conf::listener_ports(&[&own, additional], &prefix, default);
+            return conf::listener_ports(&[&own, &rabbitmq.additional_config], &prefix, default);
         }
 
         let files = self.files(".conf");

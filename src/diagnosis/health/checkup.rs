@@ -10,7 +10,7 @@ use anyhow::Result;
 use super::overdue_backup;
 use super::queue_summary::QueueSummary;
 use super::unanswered;
-use super::verdict::Verdict;
+use super::verdict::HealthVerdict;
 use super::{ExpectedHealth, Health, silent_nodes};
 use crate::context::Context;
 use crate::diagnosis::finding::Finding;
@@ -43,7 +43,7 @@ pub(crate) struct Checkup {
     pub(crate) queues: QueueSummary,
     pub(crate) problems: Vec<Finding>,
     pub(crate) failed: Vec<FailedRead>,
-    pub(crate) verdict: Verdict,
+    pub(crate) verdict: HealthVerdict,
 }
 
 /// Shows partial results while the brokers in these pods are slow to respond.
@@ -142,7 +142,7 @@ fn judge(
     let now = Timestamp(context.now().as_second());
     problems.extend(overdue_backup::find(&release.profile, target, &state, now));
 
-    let verdict = Verdict::new(!problems.is_empty(), &failed);
+    let verdict = HealthVerdict::new(!problems.is_empty(), &failed);
     let release = state.with_installed_version(release);
     Ok(Checkup { release, state, records, answers, queues, problems, failed, verdict })
 }

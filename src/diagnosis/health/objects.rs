@@ -155,8 +155,9 @@ impl Health<'_> {
         }
 
         let fix = match &self.state.stateful_set {
-            Some(set) => self
-                .patch_service("/spec/selector", &set.manifest["spec"]["selector"]["matchLabels"]),
+            Some(set) => {
+                self.patch_service("/spec/selector", &json!(set.spec.selector.match_labels))
+            }
             None => Fix::inspect(mqctl!["doctor", self.expected.profile]),
         };
         if lacks_selector {

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::verdict::Verdict;
+use super::verdict::HealthVerdict;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
@@ -18,7 +18,7 @@ const FAILED_READS: [ErrorKind; 4] =
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Unreadable<'a> {
     target: &'a Target,
-    verdict: Verdict,
+    verdict: HealthVerdict,
     healthy: bool,
     failed_reads: Vec<FailedRead>,
 }
@@ -42,7 +42,7 @@ pub(crate) fn unknown(context: &Context, target: &Target, error: anyhow::Error) 
     if context.json() {
         output::print_json(Unreadable {
             target,
-            verdict: Verdict::Unknown,
+            verdict: HealthVerdict::Unknown,
             healthy: false,
             failed_reads: vec![FailedRead::from_failure(Read::Objects, failure)],
         });

@@ -12,7 +12,8 @@ use crate::text::{Style, Text};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, Serialize, JsonSchema)]
 #[strum(serialize_all = "lowercase")]
 #[serde(rename_all = "lowercase")]
-pub enum Verdict {
+#[schemars(rename = "Verdict")]
+pub enum HealthVerdict {
     /// Everything that mqctl can read on this version of RabbitMQ was read, and nothing is wrong.
     Healthy,
     /// There is at least one confirmed problem.
@@ -21,7 +22,7 @@ pub enum Verdict {
     Unknown,
 }
 
-impl Verdict {
+impl HealthVerdict {
     /// A confirmed problem makes the release unhealthy even if some reads failed. Whether clients are
     /// served never depends on a private layout, so the report only lists such a gap.
     pub fn new(is_faulty: bool, failed: &[FailedRead]) -> Self {

@@ -2,7 +2,6 @@
 
 use crate::error::Failure;
 use crate::helm::manifest_diff::RESOURCE_POLICY;
-use crate::kube::kubectl;
 use crate::kube::objects::{Metadata, SecretObject, rabbitmq_cluster};
 use crate::kube::target::MANAGED_BY;
 use crate::kube::target::{INSTANCE, RELEASE, Target};
@@ -24,7 +23,7 @@ pub(crate) fn fetch(
     target: &Target,
     names: &[String],
 ) -> Result<Vec<SecretObject>, Failure> {
-    tools.read(&kubectl::get_secrets(target, names)).parse()
+    tools.api(target).get_all(names).require()
 }
 
 pub(crate) fn names(secrets: &[SecretObject]) -> Vec<String> {

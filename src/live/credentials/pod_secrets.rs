@@ -3,6 +3,7 @@
 use anyhow::Result;
 use serde_json::Value;
 
+use crate::kube::objects::SecretObject;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::target::Target;
@@ -15,26 +16,27 @@ use crate::system::secret::{self, Secret, SecretKind, SecretStore};
 /// Finds the cookie and password that the broker container gets from these Secrets. If a chart
 /// script passes them along, guesses from the variable and key names. Also returns the name of the
 /// first Secret that holds either.
-pub(crate) fn find_credentials(
+fn find_credentials(
     template: &PodSpec,
     container: &str,
     secrets: &[Value],
-) -> Option<(String, SecretStore)> {
+) -> Result<Option<(String, SecretStore)>> {
     let mut first_name = None;
     let mut credentials = SecretStore::default();
 
     let mut broker_secrets = login::read(template, container, secrets).secrets;
+    let secrets: Vec<SecretObject> = objects::read_all(secrets)?;
     for kind in SecretKind::BOTH {
         if let Some(secret) = broker_secrets.remove(kind)
             && let Some(object) = secrets.iter().find(|object| contains(object, &secret))
         {
             credentials.insert(kind, secret);
-            first_name.get_or_insert(objects::name(object));
+            first_name.get_or_insert(&object.metadata.name);
         }
     }
 
-    for object in secrets {
-        let name = objects::name(object);
+    for object in &secrets {
+        let name = &object.metadata.name;
         for kind in SecretKind::BOTH {
             if credentials.get(kind).is_none()
                 && let Some(secret) = secret_in(object, kind, key_of_variable(template, name, kind))
@@ -45,19 +47,25 @@ pub(crate) fn find_credentials(
         }
     }
 
-    Some((first_name?.to_owned(), credentials))
+    Ok(first_name.map(|name| (name.clone(), credentials)))
 }
 
-fn contains(object: &Value, secret: &Secret) -> bool {
-    let data = object["data"].as_object().into_iter().flatten();
-    data.filter_map(|(_, value)| Secret::from_base64(value.as_str()?))
+fn contains(object: &SecretObject, secret: &Secret) -> bool {
+    object
+        .data
+        .keys()
+        .filter_map(|key| object.decode(key))
         .any(|value| value.reveal().contains(secret.reveal()))
 }
 
-fn secret_in(object: &Value, kind: SecretKind, preferred_key: Option<&str>) -> Option<Secret> {
+fn secret_in(
+    object: &SecretObject,
+    kind: SecretKind,
+    preferred_key: Option<&str>,
+) -> Option<Secret> {
     let usual_keys = secret::KEYS.iter().filter(|(_, other)| *other == kind).map(|(key, _)| *key);
     let mut keys = preferred_key.into_iter().chain(usual_keys);
-    keys.find_map(|key| Secret::from_base64(object["data"][key].as_str()?))
+    keys.find_map(|key| object.decode(key))
 }
 
 /// The key in this Secret that feeds a variable with `PASS` or `COOKIE` in its name.
@@ -87,7 +95,7 @@ pub(crate) fn find_chart_secret(
 
     let found = tools.read(&kubectl::get_secrets(target, names)).require()?;
 
-    let credentials = find_credentials(template, &target.container, &found);
+    let credentials = find_credentials(template, &target.container, &found)?;
     Ok(credentials.map(|(name, secrets)| Candidate { holder: Holder::Chart(name), secrets }))
 }
 
@@ -125,7 +133,7 @@ mod tests {
     /// The name, password and cookie found in a Secret `mq` with this data.
     fn find_in(template: &PodSpec, data: &Value) -> Option<[String; 3]> {
         let secret = json!({"metadata": {"name": "mq"}, "data": data});
-        let (name, credentials) = find_credentials(template, "rabbitmq", &[secret])?;
+        let (name, credentials) = find_credentials(template, "rabbitmq", &[secret]).unwrap()?;
 
         let password = credentials.get(SecretKind::Password).unwrap().reveal().to_owned();
         let cookie = credentials.get(SecretKind::ErlangCookie).unwrap().reveal().to_owned();

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use serde_json::Value;
+use serde::Deserialize;
 
+use crate::kube::kubectl;
 use crate::kube::objects::Metadata;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::secret_use::SecretUse;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
-use crate::kube::{kubectl, objects};
 use crate::live::applications::Workload;
 use crate::profile::Release;
 use crate::rabbitmq::users::{ApplicationUser, Binding, PasswordSource};
@@ -18,9 +18,6 @@ use crate::system::secret::{KEYS, SecretKind};
 
 /// Listing only pods would miss an application that is scaled to zero or runs once a day.
 const WORKLOADS: &str = "deployments,statefulsets,daemonsets,cronjobs,pods";
-/// The path to the pod spec in a `CronJob`, in other workloads and in a pod.
-const POD_SPECS: [&str; 3] =
-    ["/spec/jobTemplate/spec/template/spec", "/spec/template/spec", "/spec"];
 
 /// The keys in a binding's Secret that contain the password.
 pub(crate) const WITH_PASSWORD: [&str; 2] = ["password", "uri"];
@@ -81,16 +78,19 @@ pub(crate) fn workloads(tools: &Tools, release: &Release, keys: &[SecretKey]) ->
     let mut readers = Readers::default();
     for namespace in namespaces {
         let target = Target { namespace: namespace.to_owned(), ..release.target.clone() };
-        let listed = tools.read(&kubectl::list_all(&target, WORKLOADS));
+        let listed = tools.read(&kubectl::list_all(&target, WORKLOADS)).typed::<Application>();
         if WORKLOADS.split(',').any(|kind| listed.is_forbidden(kind)) {
             readers.unchecked.push(namespace.to_owned());
         }
 
-        for (object, pod) in applications(listed.permitted()?, release, namespace) {
-            let read = keys
-                .iter()
-                .find(|key| key.namespace == namespace && key.is_among(&pod.secret_uses()));
-            if let Some((workload, key)) = workload_of(&object).zip(read) {
+        for application in listed.permitted()? {
+            if namespace == release.target.namespace && application.is_broker(release) {
+                continue;
+            }
+
+            let uses = application.spec.pod().secret_uses();
+            let read = keys.iter().find(|key| key.namespace == namespace && key.is_among(&uses));
+            if let Some((workload, key)) = application.workload().zip(read) {
                 readers.found.insert(workload, key.secret.clone());
             }
         }
@@ -98,40 +98,78 @@ pub(crate) fn workloads(tools: &Tools, release: &Release, keys: &[SecretKey]) ->
     Ok(readers)
 }
 
-/// Returns `None` for terminated pods and mqctl's own objects.
-fn workload_of(object: &Value) -> Option<Workload> {
-    let metadata: Metadata = objects::parse(&object["metadata"]).ok()?;
-    let has_ended = matches!(object["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
-    if has_ended || metadata.label("app.kubernetes.io/managed-by") == Some("mqctl") {
-        return None;
-    }
-
-    Some(match objects::kind(object) {
-        "Pod" => Workload::of_pod(&metadata),
-        kind => Workload::new(kind, &metadata.namespace, &metadata.name),
-    })
+/// Any of the [`WORKLOADS`].
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Application {
+    kind: String,
+    metadata: Metadata,
+    spec: Spec,
+    status: Status,
 }
 
-/// The objects in a namespace that have a pod spec, except for the brokers.
-fn applications(
-    workloads: Vec<Value>,
-    release: &Release,
-    namespace: &str,
-) -> Vec<(Value, PodSpec)> {
-    let mut applications = Vec::new();
-    for object in workloads {
-        let is_broker = match objects::kind(&object) {
-            _ if namespace != release.target.namespace => false,
-            "StatefulSet" => objects::name(&object) == release.names.stateful_set,
-            "Pod" => release.names.is_broker_pod(objects::name(&object)),
+/// A pod's `spec`, or one that leads to it through templates.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Spec {
+    #[serde(alias = "jobTemplate")]
+    template: Option<Box<Application>>,
+    #[serde(flatten)]
+    pod: PodSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    phase: String,
+}
+
+impl Spec {
+    fn pod(&self) -> &PodSpec {
+        self.template.as_ref().map_or(&self.pod, |template| template.spec.pod())
+    }
+}
+
+impl Application {
+    /// Returns `None` for terminated pods and mqctl's own objects.
+    fn workload(&self) -> Option<Workload> {
+        let Self { kind, metadata, status, .. } = self;
+        let has_ended = matches!(status.phase.as_str(), "Succeeded" | "Failed");
+        if has_ended || metadata.label("app.kubernetes.io/managed-by") == Some("mqctl") {
+            return None;
+        }
+
+        Some(match kind.as_str() {
+            "Pod" => Workload::of_pod(metadata),
+            kind => Workload::new(kind, &metadata.namespace, &metadata.name),
+        })
+    }
+
+    fn is_broker(&self, release: &Release) -> bool {
+        match self.kind.as_str() {
+            "StatefulSet" => self.metadata.name == release.names.stateful_set,
+            "Pod" => release.names.is_broker_pod(&self.metadata.name),
             _ => false,
-        };
-        if !is_broker
-            && let Some(spec) = POD_SPECS.iter().find_map(|path| object.pointer(path))
-            && let Ok(pod) = objects::parse::<PodSpec>(spec)
-        {
-            applications.push((object, pod));
         }
     }
-    applications
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::kube::objects;
+
+    #[test]
+    fn finds_the_pod_in_each_kind_of_workload() {
+        let pod = json!({"spec": {"volumes": [{"name": "a", "secret": {"secretName": "login"}}]}});
+        let deployment = json!({"spec": {"replicas": 2, "template": pod}});
+        let cron_job = json!({"spec": {"schedule": "@daily", "jobTemplate": deployment}});
+
+        for object in [pod, deployment, cron_job] {
+            let application: Application = objects::parse(&object).unwrap();
+            assert!(application.spec.pod().uses_secret("login"), "{object}");
+        }
+    }
 }

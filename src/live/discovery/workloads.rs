@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
-use crate::kube::objects::{self, rabbitmq_cluster};
+use crate::kube::objects::{self, ConfigMap, rabbitmq_cluster};
 use crate::kube::read::Objects;
 use crate::kube::target::{INSTANCE, Target};
 use crate::kube::tools::Tools;
@@ -34,15 +34,14 @@ pub struct Workload {
 }
 
 impl Workload {
-    fn read(object: &Value, namespace: &Value, is_deployment: bool) -> Option<Self> {
+    fn read(object: &Value, namespace: &str, is_deployment: bool) -> Option<Self> {
         let set: StatefulSet = objects::read(object).ok()?;
         set.broker_container()?;
         let metadata = &set.metadata;
 
         // Kubernetes doesn't validate saved copies or annotations, and these names end up in
         // commands.
-        let namespace = namespace.as_str().filter(|namespace| is_dns_label(namespace))?;
-        if !is_dns_name(&metadata.name) {
+        if !is_dns_label(namespace) || !is_dns_name(&metadata.name) {
             return None;
         }
 
@@ -71,7 +70,7 @@ impl Workload {
     /// Reads the StatefulSet that an operation saved before deleting it.
     fn read_saved(journal: &FoundJournal) -> Option<Self> {
         let saved = journal.content.stateful_set()?.manifest();
-        let mut workload = Self::read(saved, &journal.namespace.as_str().into(), false)?;
+        let mut workload = Self::read(saved, &journal.namespace, false)?;
 
         // Trust a journal only for its own release. See `disambiguate_names` for the second case.
         if workload.release != journal.release {
@@ -90,8 +89,7 @@ impl Workload {
         let Some(journal) = own.find(|journal| journal.release == self.release) else { return };
 
         if let Some(saved) = journal.content.stateful_set() {
-            self.saved_replicas = objects::read::<StatefulSet>(saved.manifest())
-                .map_or(None, |set| set.spec.replicas);
+            self.saved_replicas = saved.replicas();
         } else if let Some(stop) = &journal.content.stop
             && stop.applies_to(self.set.spec.replicas.unwrap_or(0), self.set.metadata.generation)
         {
@@ -130,9 +128,10 @@ struct FoundJournal {
 
 impl FoundJournal {
     fn read(config_map: &Value) -> Option<Self> {
+        let ConfigMap { metadata, .. } = objects::parse(config_map).ok()?;
         Some(Self {
-            namespace: config_map["metadata"]["namespace"].as_str()?.to_owned(),
-            release: objects::name(config_map).strip_suffix("-mqctl-journal")?.to_owned(),
+            release: metadata.name.strip_suffix("-mqctl-journal")?.to_owned(),
+            namespace: metadata.namespace,
             content: StoredJournal::read(config_map).content()?.clone(),
         })
     }
@@ -197,11 +196,9 @@ impl Workloads {
         let mut taken = BTreeSet::new();
         for object in &workloads {
             let is_deployment = objects::kind(object) == "Deployment";
-            let namespace = &object["metadata"]["namespace"];
+            let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default();
             all.extend(Workload::read(object, namespace, is_deployment));
-
-            let namespace = namespace.as_str().unwrap_or_default().to_owned();
-            taken.insert((namespace, objects::name(object).to_owned(), is_deployment));
+            taken.insert((namespace.to_owned(), objects::name(object).to_owned(), is_deployment));
         }
         all.sort_by_key(Workload::identity);
         disambiguate_names(&mut all);

@@ -30,6 +30,10 @@ impl SavedStatefulSet {
         objects::name(&self.0)
     }
 
+    pub(crate) fn replicas(&self) -> Option<u32> {
+        objects::parse::<StatefulSet>(&self.0).ok()?.spec.replicas
+    }
+
     /// Copies the fields that operations never change from the live StatefulSet. Otherwise a forged
     /// copy could create volume claims or specify a nonexistent owner.
     pub(super) fn take_fixed_fields(&mut self, current: &Value) {
@@ -76,7 +80,7 @@ fn rebuild_metadata(saved: &Value) -> Map<String, Value> {
 
     // Kubernetes garbage-collects objects whose owner is gone, so allow only a RabbitmqCluster.
     let mut owners = saved["ownerReferences"].as_array().into_iter().flatten();
-    if let Some(owner) = owners.find(|it| it["kind"] == rabbitmq_cluster::KIND) {
+    if let Some(owner) = owners.find(|it| objects::kind(it) == rabbitmq_cluster::KIND) {
         metadata.insert("ownerReferences".to_owned(), json!([owner]));
     }
     metadata

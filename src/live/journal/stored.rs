@@ -2,12 +2,14 @@
 
 use std::fmt;
 
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
 
 use super::{Journal, older_formats};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::target::Target;
+use crate::kube::objects::{self, Metadata};
+use crate::kube::target::{MANAGED_BY, Target};
 use crate::text::printable::one_line;
 use crate::text::{Command, Text, mqctl};
 
@@ -55,12 +57,33 @@ pub enum Problem {
     Unverified(String),
 }
 
+/// The ConfigMap around the journal.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Envelope {
+    metadata: Metadata,
+    immutable: bool,
+    data: Map<String, Value>,
+}
+
+impl Envelope {
+    /// An unreadable ConfigMap comes back without mqctl's label, so it's never overwritten.
+    fn read(config_map: &Value) -> Self {
+        objects::parse(config_map).unwrap_or_default()
+    }
+
+    fn text(&self, key: &str) -> &str {
+        self.data.get(key).and_then(Value::as_str).unwrap_or_default()
+    }
+}
+
 impl StoredJournal {
     /// Reads the ConfigMap. This never fails, so that `status` and `doctor` work with any content.
     pub fn read(config_map: &Value) -> Self {
-        let version = config_map["metadata"]["resourceVersion"].as_str().unwrap_or("").to_owned();
-        match parse(config_map) {
-            Ok(_) if config_map["data"][CONTENT_KEY].as_str().map(str::len) > Some(MAX_BYTES) => {
+        let envelope = Envelope::read(config_map);
+        let version = envelope.metadata.resource_version.clone();
+        match parse(&envelope) {
+            Ok(_) if envelope.text(CONTENT_KEY).len() > MAX_BYTES => {
                 Self::Unusable { version, problem: Problem::Damaged("it is too large".to_owned()) }
             }
             Ok((format, journal)) => Self::Present { version, format, content: Box::new(journal) },
@@ -86,7 +109,7 @@ impl StoredJournal {
 
     /// Whether the next run would understand this ConfigMap, whatever its size.
     pub(crate) fn validate(config_map: &Value) -> Result<(), Problem> {
-        parse(config_map).map(drop)
+        parse(&Envelope::read(config_map)).map(drop)
     }
 
     pub fn content(&self) -> Option<&Journal> {
@@ -124,20 +147,18 @@ impl StoredJournal {
 }
 
 /// Returns the stored format, and the contents in today's.
-fn parse(config_map: &Value) -> Result<(u64, Journal), Problem> {
-    let is_own = config_map["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "mqctl";
-    if !is_own || config_map["immutable"] == true {
+fn parse(envelope: &Envelope) -> Result<(u64, Journal), Problem> {
+    if envelope.metadata.label(MANAGED_BY) != Some("mqctl") || envelope.immutable {
         return Err(Problem::Foreign);
     }
 
-    let data = |key: &str| config_map["data"][key].as_str().unwrap_or_default();
-    let format = match data(FORMAT_KEY).parse() {
+    let format = match envelope.text(FORMAT_KEY).parse() {
         Ok(format @ 1..=FORMAT) => format,
         Ok(newer) if newer > FORMAT => return Err(Problem::Newer(newer)),
         _ => return Err(Problem::Damaged(format!("`{FORMAT_KEY}` is not a format number"))),
     };
 
-    let mut text = data(CONTENT_KEY).to_owned();
+    let mut text = envelope.text(CONTENT_KEY).to_owned();
     if format < FORMAT
         && let Ok(mut content) = serde_json::from_str(&text)
     {
@@ -168,7 +189,7 @@ pub(super) fn is_printable(value: &Value) -> bool {
     match value {
         Value::String(text) => one_line(text) == *text,
         Value::Array(elements) => elements.iter().all(is_printable),
-        Value::Object(_) if value["kind"] == "StatefulSet" => true,
+        Value::Object(_) if objects::kind(value) == "StatefulSet" => true,
         Value::Object(fields) => fields.values().all(is_printable),
         Value::Null | Value::Bool(_) | Value::Number(_) => true,
     }

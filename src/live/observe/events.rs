@@ -1,9 +1,7 @@
 //! Finds the events that explain why an object is stuck.
 
-use anyhow::Result;
-
 use crate::kube::kubectl;
-use crate::kube::objects::{self, Event};
+use crate::kube::objects::Event;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::failed_read::{FailedRead, Read};
@@ -23,21 +21,19 @@ impl ClusterState {
         tools: &Tools,
         target: &Target,
         scope: EventScope,
-    ) -> Result<Option<FailedRead>> {
-        let listed = tools.read(&kubectl::list_all(target, "events"));
+    ) -> Option<FailedRead> {
+        let listed = tools.api(target).list::<Event>();
         if let Some((_, reason)) = listed.unknown().next() {
-            return Ok(Some(FailedRead::from_reason(Read::Events, reason)));
+            return Some(FailedRead::from_reason(Read::Events, reason));
         }
 
-        let mut events: Vec<Event> = listed.parse()?;
+        let mut events = listed.visible();
         if scope == EventScope::WithNodes {
-            let of_nodes = tools.read(&kubectl::list_node_events(target)).visible();
-            events.extend(
-                objects::read_all::<Event>(&of_nodes)?.into_iter().filter(Event::is_about_node),
-            );
+            let of_nodes = tools.read(&kubectl::list_node_events(target)).typed().visible();
+            events.extend(of_nodes.into_iter().filter(Event::is_about_node));
         }
         self.events = Existence::Present(events);
-        Ok(None)
+        None
     }
 
     /// Only conclude something from an event that's here, because they may not have been read.

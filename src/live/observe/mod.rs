@@ -113,11 +113,11 @@ fn former_claims(tools: &Tools, live: &Live) -> Result<Option<Vec<String>>> {
         return Ok(Some(Vec::new()));
     }
 
-    let listed = tools.read(&kubectl::list_all(target, "persistentvolumeclaims"));
+    let listed = tools.api(target).list::<VolumeClaim>();
     if listed.is_forbidden("persistentvolumeclaims") {
         return Ok(None);
     }
-    let claims: Vec<VolumeClaim> = listed.parse()?;
+    let claims = listed.require()?;
 
     let is_own = |claim: &str| match profile.chart.external() {
         // An external chart's values can rename its volume claim template.

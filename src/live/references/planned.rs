@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 use super::has_key;
 use crate::helm::hooks;
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange, object_name};
+use crate::kube::objects::kind::api_version_of;
 use crate::kube::objects::reference::{Reference, ReferencedKind};
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::profile::Release;
@@ -110,7 +111,7 @@ fn secret(name: &str, keys: &[impl AsRef<str>]) -> Value {
 /// name counts.
 fn may_create(object: &Value, reference: &Reference) -> bool {
     let kind = objects::kind(object);
-    let api = object["apiVersion"].as_str().unwrap_or_default();
+    let api = api_version_of(object).unwrap_or_default();
     let is_custom =
         api.contains('.') && !api.contains(".k8s.io/") && kind != rabbitmq_cluster::KIND;
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::chart::families::table::{FamilySpec, Reserved};
@@ -54,13 +55,33 @@ pub struct ChartSource {
     pub(crate) previous_version: Option<(u32, String)>,
 }
 
+/// The parts of Helm's record that say what was installed, and how.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Revision {
+    chart: Option<Packaged>,
+    /// The user's values.
+    config: Value,
+    apply_method: Option<String>,
+}
+
+/// A chart's `Chart.yaml` and `values.yaml`.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Packaged {
+    metadata: Value,
+    values: Value,
+}
+
 impl ChartSource {
     /// `records` must be sorted by revision. Returns `None` if the last one doesn't include the
     /// brokers.
     pub(crate) fn read(tools: &Tools, records: &[ReleaseRecord], target: &Target) -> Option<Self> {
         let (record, earlier) = records.split_last()?;
         let workload = RenderedWorkload::find(record, target)?;
-        let release = record.reveal();
+        let Revision { chart: packaged, config, apply_method } =
+            Revision::deserialize(record.reveal()).ok()?;
+        let Packaged { metadata, values: defaults } = packaged.unwrap_or_default();
 
         // Helm nests a subchart's defaults inside its parent's.
         let prefix = workload.subcharts();
@@ -68,11 +89,10 @@ impl ChartSource {
             let values = prefix.iter().fold(values, |values, key| &values[key]);
             values.as_object().cloned().unwrap_or_default()
         };
-        let defaults = under_prefix(&release["chart"]["values"]);
-        let values = under_prefix(&release["config"]);
+        let defaults = under_prefix(&defaults);
+        let values = under_prefix(&config);
 
-        let chart_yaml =
-            if prefix.is_empty() { &release["chart"]["metadata"] } else { &Value::Null };
+        let chart_yaml = if prefix.is_empty() { &metadata } else { &Value::Null };
         let version = workload.chart_version();
         let family = ChartFamily::detect_from_chart(chart_yaml, &defaults.clone().into())
             .filter(|family| version.is_some_and(|it| family.table().known.contains(it)));
@@ -94,7 +114,7 @@ impl ChartSource {
             family,
             is_public: chart_yaml["name"] == "rabbitmq"
                 && family.is_some_and(|family| family.is_publisher_of(chart_yaml)),
-            applies_server_side: release["apply_method"] == "ssa",
+            applies_server_side: apply_method.as_deref() == Some("ssa"),
             regenerates_secrets,
             reuse_concern,
             workload: workload.spec.clone(),
@@ -204,7 +224,8 @@ fn deleted_services(
         service.selects(&brokers.template.metadata)
             && brokers.service_name != Some(service.metadata.name)
     };
-    let mut declared = objects_of_kind(record.manifest(), "Service");
+    let mut declared = objects_of_kind(record.manifest(), "Service")
+        .map_err(|unreadable| ApiError::Local(unreadable.into()))?;
     declared.retain(|_, object| objects::read(object).is_ok_and(is_for_clients));
 
     // A failed or pending revision may never have created them.

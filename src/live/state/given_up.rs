@@ -40,11 +40,9 @@ impl ClusterState {
     pub(super) fn correct_given_up(&mut self, names: &ResourceNames) {
         // The profile may have fewer brokers than the cluster, and so may a StatefulSet that was
         // scaled by hand.
-        let live = self.stateful_set.as_ref().map(|set| &set.manifest);
-        let saved = self.journal.stateful_set().map(SavedStatefulSet::manifest);
-        let sizes =
-            live.into_iter().chain(saved).filter_map(|set| set["spec"]["replicas"].as_u64());
-        let size = sizes.max().unwrap_or(0);
+        let live = self.stateful_set.as_ref().and_then(|set| set.spec.replicas);
+        let saved = self.journal.stateful_set().and_then(SavedStatefulSet::replicas);
+        let size = live.max(saved).unwrap_or(0);
         let covers_all = |pods: &[String]| {
             size > 0 && (0..size).all(|it| pods.contains(&format!("{}-{it}", names.stateful_set)))
         };

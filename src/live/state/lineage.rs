@@ -8,11 +8,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::ClusterState;
-use super::backup::BackupRecord;
+use super::backup::{BackupRecord, BrokerData, DataLoss, LossCause};
 use crate::system::timestamp::Timestamp;
-
-pub use super::backup::Lineage;
-pub(crate) use super::backup::{BrokerData, DataLoss, LossCause};
 
 const DAY: i64 = 86_400;
 /// How long after a backup detects a loss mqctl recommends the previous backup, in seconds.

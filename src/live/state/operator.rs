@@ -4,7 +4,9 @@ use super::ClusterState;
 use crate::chart::VALUES_DIGEST;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::objects;
 use crate::kube::objects::rabbitmq_cluster::{self, RabbitmqCluster};
+use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::operator;
 use crate::kube::target::Target;
 use crate::profile::Profile;
@@ -22,7 +24,8 @@ impl ClusterState {
     /// yet.
     pub(crate) fn has_rabbitmq_cluster(&self) -> bool {
         let owns_stateful_set = self.stateful_set.as_ref().is_some_and(|set| {
-            set.manifest["metadata"]["ownerReferences"][0]["kind"] == rabbitmq_cluster::KIND
+            objects::parse::<StatefulSet>(&set.manifest)
+                .is_ok_and(|set| set.metadata.is_owned_by(rabbitmq_cluster::KIND))
         });
         self.rabbitmq_cluster.is_some() || owns_stateful_set
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::live::journal::Stop;
@@ -17,7 +17,7 @@ pub struct ScaledToZero {
 }
 
 /// A `managedFields` entry that set `replicas`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 struct ReplicasChange {
     /// The field manager, which is the program's name.
     manager: String,
@@ -77,10 +77,7 @@ impl fmt::Display for ScaledToZero {
 impl ReplicasChange {
     fn read(entry: &Value) -> Option<Self> {
         entry.pointer("/fieldsV1/f:spec/f:replicas")?;
-        Some(Self {
-            manager: entry["manager"].as_str()?.to_owned(),
-            time: entry["time"].as_str()?.to_owned(),
-        })
+        Self::deserialize(entry).ok()
     }
 }
 

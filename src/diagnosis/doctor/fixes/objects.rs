@@ -52,7 +52,7 @@ pub(super) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Option<Fix> {
 
     let needs_new_pods = changes.iter().any(Change::needs_new_pods);
     if needs_new_pods && has_rolling_update(snapshot) {
-        patch.workload["strategy"] = recreate_strategy();
+        merge(&mut patch.workload, recreate_strategy());
     }
 
     let has_rollout = snapshot.target.has_operator
@@ -121,7 +121,7 @@ pub(super) fn has_rolling_update(snapshot: &Snapshot) -> bool {
 }
 
 fn recreate_strategy() -> Value {
-    json!({"type": "Recreate", "rollingUpdate": null})
+    json!({"strategy": {"type": "Recreate", "rollingUpdate": null}})
 }
 
 fn end_rolling_updates(snapshot: &Snapshot) -> Fix {
@@ -129,7 +129,7 @@ fn end_rolling_updates(snapshot: &Snapshot) -> Fix {
         return Fix::default();
     }
 
-    let patch = json!({"spec": {"strategy": recreate_strategy()}}).to_string();
+    let patch = json!({"spec": recreate_strategy()}).to_string();
     Fix::in_place(snapshot.kubectl(&["patch", &object(snapshot), "--patch", &patch]))
 }
 
@@ -220,7 +220,7 @@ impl Patch {
 
         let part = match place {
             Place::VolumeSize if snapshot.target.has_operator => {
-                self.cluster["persistence"] = json!({"storage": value});
+                merge(&mut self.cluster, json!({"persistence": {"storage": value}}));
                 return Some(());
             }
             Place::Resources
@@ -265,31 +265,30 @@ impl Patch {
         setting: ChartSetting,
         number: u64,
     ) -> Option<()> {
-        const RETENTION: &str = "persistentVolumeClaimRetentionPolicy";
         let port_check = json!({"exec": null, "httpGet": null, "tcpSocket": {"port": number}});
+        let retain =
+            |event: &str| json!({"persistentVolumeClaimRetentionPolicy": {event: "Retain"}});
 
-        match setting {
-            ChartSetting::GracePeriod if snapshot.target.has_operator => {
-                self.cluster["terminationGracePeriodSeconds"] = number.into();
-            }
-            ChartSetting::GracePeriod => self.pod["terminationGracePeriodSeconds"] = number.into(),
+        let fields = match setting {
+            ChartSetting::GracePeriod => json!({"terminationGracePeriodSeconds": number}),
             ChartSetting::LivenessDelay => {
-                self.container["livenessProbe"]["initialDelaySeconds"] = number.into();
+                json!({"livenessProbe": {"initialDelaySeconds": number}})
             }
-            ChartSetting::StartupFailures => {
-                self.container["startupProbe"]["failureThreshold"] = number.into();
-            }
-            ChartSetting::PortForStartup => self.container["startupProbe"] = port_check,
-            ChartSetting::PortForLiveness => self.container["livenessProbe"] = port_check,
-            ChartSetting::PortForReadiness => self.container["readinessProbe"] = port_check,
-            ChartSetting::RetainWhenDeleted => {
-                self.workload[RETENTION]["whenDeleted"] = "Retain".into();
-            }
-            ChartSetting::RetainWhenScaled => {
-                self.workload[RETENTION]["whenScaled"] = "Retain".into();
-            }
+            ChartSetting::StartupFailures => json!({"startupProbe": {"failureThreshold": number}}),
+            ChartSetting::PortForStartup => json!({"startupProbe": port_check}),
+            ChartSetting::PortForLiveness => json!({"livenessProbe": port_check}),
+            ChartSetting::PortForReadiness => json!({"readinessProbe": port_check}),
+            ChartSetting::RetainWhenDeleted => retain("whenDeleted"),
+            ChartSetting::RetainWhenScaled => retain("whenScaled"),
             _ => return None,
-        }
+        };
+        let part = match setting {
+            ChartSetting::GracePeriod if snapshot.target.has_operator => &mut self.cluster,
+            ChartSetting::GracePeriod => &mut self.pod,
+            ChartSetting::RetainWhenDeleted | ChartSetting::RetainWhenScaled => &mut self.workload,
+            _ => &mut self.container,
+        };
+        merge(part, fields);
         Some(())
     }
 
@@ -298,7 +297,7 @@ impl Patch {
         let Self { mut cluster, mut workload, mut pod, mut container } = self;
         if !container.is_null() {
             container["name"] = snapshot.names.container.as_str().into();
-            pod["containers"] = json!([container]);
+            merge(&mut pod, json!({"containers": [container]}));
         }
 
         if let Some(existing) = &snapshot.cluster.rabbitmq_cluster
@@ -311,14 +310,14 @@ impl Patch {
             }
         }
         if !pod.is_null() {
-            workload["template"]["spec"] = pod;
+            merge(&mut workload, json!({"template": {"spec": pod}}));
         }
 
         if !snapshot.target.has_operator {
             return (!workload.is_null()).then_some(workload);
         }
         if !workload.is_null() {
-            cluster["override"]["statefulSet"]["spec"] = workload;
+            merge(&mut cluster, json!({"override": {"statefulSet": {"spec": workload}}}));
         }
         (!cluster.is_null()).then_some(cluster)
     }
@@ -368,9 +367,11 @@ fn configure(snapshot: &Snapshot, changes: &[Change], patch: &mut Patch) -> Opti
             };
             let mounted_at = format!("{root}/etc/rabbitmq/conf.d/{FILE}");
 
-            patch.pod["volumes"] = json!([{"name": "added-settings", "configMap": {"name": name}}]);
-            patch.container["volumeMounts"] =
-                json!([{"name": "added-settings", "mountPath": mounted_at, "subPath": FILE}]);
+            let volume = json!({"name": "added-settings", "configMap": {"name": name}});
+            let mount = json!({"name": "added-settings", "mountPath": mounted_at, "subPath": FILE});
+            merge(&mut patch.pod, json!({"volumes": [volume]}));
+            merge(&mut patch.container, json!({"volumeMounts": [mount]}));
+
             let create = snapshot.kubectl(&["create", "configmap", &name]);
             Some(create.args(["--from-literal", &format!("{FILE}={lines}")]))
         }

@@ -6,8 +6,8 @@ use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix, duration};
 use crate::diagnosis::health::overdue_backup;
 use crate::error::code::ErrorCode;
-use crate::live::state::backup::{BackupRecord, create_command};
-use crate::live::state::lineage::{CurrentData, DataLoss, LossCause};
+use crate::live::state::backup::{BackupRecord, DataLoss, LossCause, create_command};
+use crate::live::state::lineage::CurrentData;
 use crate::text::Subcommand;
 use crate::text::plurals::count;
 

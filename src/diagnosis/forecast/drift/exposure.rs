@@ -10,8 +10,8 @@ use crate::kube::objects::{self, Service};
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
 use crate::live::state::external_service::{EXPOSURE_DIGEST, describe_port};
-use crate::profile::Release;
 use crate::profile::exposure::{Exposure, ServiceType, SourceRange};
+use crate::profile::{Profile, Release};
 use crate::system::digest;
 use crate::text::mqctl;
 use crate::text::printable::one_line;
@@ -185,12 +185,7 @@ pub(crate) fn manifest(input: &ExposeInput<'_>) -> Value {
     if let Some(ip) = exposure.ip {
         spec["loadBalancerIP"] = json!(ip);
     }
-
-    // Clients outside the cluster get the same IP families as those inside.
-    if let Some(service) = profile.values.get("service")
-        && let Some(policy) = service["ipFamilyPolicy"].as_str()
-        && !policy.is_empty()
-    {
+    if let Some(policy) = ip_family_policy(profile) {
         spec["ipFamilyPolicy"] = json!(policy);
     }
 
@@ -212,13 +207,18 @@ pub(crate) fn manifest(input: &ExposeInput<'_>) -> Value {
     })
 }
 
+/// Clients outside the cluster get the same IP families as those inside.
+fn ip_family_policy(profile: &Profile) -> Option<&str> {
+    profile.values.get("service")?["ipFamilyPolicy"].as_str().filter(|policy| !policy.is_empty())
+}
+
 /// Describes how a live Service differs from the requested one. The list is empty if they match.
 pub(crate) fn differences(
     live: &Service,
     input: &ExposeInput<'_>,
     manifest: &Value,
 ) -> Vec<String> {
-    let exposure = &input.effective();
+    let (profile, exposure) = (&input.release.profile, &input.effective());
     let mut changes = Vec::new();
 
     // If mqctl applied this very manifest, a field that nobody has touched since can only differ
@@ -274,14 +274,14 @@ pub(crate) fn differences(
         }
     }
 
-    if json!(live.spec.selector) != manifest["spec"]["selector"] && may_drift("selector") {
+    if json!(live.spec.selector) != json!(profile.pod_labels()) && may_drift("selector") {
         changes.push("a selector that matches the brokers".to_owned());
     }
     if live.spec.publish_not_ready_addresses && may_drift("publishNotReadyAddresses") {
         changes.push("endpoints for ready brokers only".to_owned());
     }
 
-    let policy = manifest["spec"]["ipFamilyPolicy"].as_str();
+    let policy = ip_family_policy(profile);
     let live_policy = live.spec.ip_family_policy.as_deref().unwrap_or("SingleStack");
     if !is_applied && policy.unwrap_or("SingleStack") != live_policy {
         let is_set = policy.is_some() || managed.may_be_as_deployed("/f:spec/f:ipFamilyPolicy");

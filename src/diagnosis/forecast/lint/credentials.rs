@@ -1,6 +1,6 @@
 //! Finds the Secrets that supply the broker's Erlang cookie and password.
 
-use super::manifests::LintedWorkload;
+use super::manifests::{LintedWorkload, secret_keys};
 use crate::kube::objects::container::Container;
 use crate::kube::objects::secret_use::SecretUse;
 use crate::system::secret::{self, SecretKind};
@@ -61,9 +61,7 @@ impl<'a> LintedWorkload<'a> {
             None if self.manifests.secret == Some(used.secret) => SecretKind::BOTH.to_vec(),
             None => {
                 let secret = self.object("Secret", used.secret);
-                let parts = [secret["data"].as_object(), secret["stringData"].as_object()];
-                let entries = parts.into_iter().flatten().flatten();
-                entries.filter_map(|(key, _)| kind_of(key)).collect()
+                secret_keys(secret).filter_map(|key| kind_of(&key)).collect()
             }
         };
         kinds.into_iter().map(|kind| SecretReference { secret: used.secret, kind }).collect()

@@ -1,5 +1,8 @@
 //! The objects that the lint rules check, and how to find a setting in them.
 
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::ChartSetting;
@@ -45,9 +48,22 @@ pub(super) struct LintedWorkload<'a> {
     pub(super) render: RenderFix<'a>,
 }
 
+/// Unlike a `SecretObject`, this keeps a key whatever the chart renders as its value.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct SecretKeys {
+    data: Option<BTreeMap<String, Value>>,
+    string_data: Option<BTreeMap<String, Value>>,
+}
+
+pub(super) fn secret_keys(secret: &Value) -> impl Iterator<Item = String> + use<> {
+    let SecretKeys { data, string_data } = SecretKeys::deserialize(secret).unwrap_or_default();
+    data.into_iter().chain(string_data).flat_map(BTreeMap::into_keys)
+}
+
 impl<'a> LintedWorkload<'a> {
     pub(super) fn objects(&self, kind: &'static str) -> impl Iterator<Item = &'a Value> + use<'a> {
-        self.manifests.objects.iter().filter(move |object| object["kind"] == kind)
+        self.manifests.objects.iter().filter(move |object| objects::kind(object) == kind)
     }
 
     /// Null if the object is missing.
@@ -84,12 +100,14 @@ impl<'a> LintedWorkload<'a> {
     }
 
     /// The first Service that exposes one of these ports outside the cluster.
-    pub(super) fn external_service(&self, ports: &[u64]) -> Option<&'a Value> {
-        let exposes_port = |service: Service| {
+    pub(super) fn external_service(&self, ports: &[u16]) -> Option<(&'a Value, Service)> {
+        let mut services = self
+            .objects("Service")
+            .filter_map(|it| Some((it, objects::parse::<Service>(it).ok()?)));
+        services.find(|(_, service)| {
             matches!(service.service_type(), "LoadBalancer" | "NodePort")
-                && service.spec.ports.iter().any(|it| ports.contains(&it.port.into()))
-        };
-        self.objects("Service").find(|service| objects::parse(service).is_ok_and(exposes_port))
+                && service.spec.ports.iter().any(|it| ports.contains(&it.port))
+        })
     }
 
     /// The contents of every `.conf` file in the ConfigMaps and Secrets.
