@@ -6,13 +6,16 @@
 //!
 //! Source: Helm 3 and 4, `pkg/kube/client.go` and `pkg/action/resource_policy.go`.
 
+use std::collections::BTreeMap;
+
 use anyhow::Result;
+use serde_json::Value;
 
 use super::{Plan, Step, Verb};
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::helm::manifest_diff::{RESOURCE_POLICY, is_kept};
-use crate::helm::record::{ReleaseRecord, objects_of_kind};
+use crate::helm::record::{ReleaseRecord, objects_of_kind, readable_of_kind};
 use crate::helm::{self, record_secrets};
 use crate::kube::kubectl;
 use crate::kube::objects::{self, SecretObject};
@@ -62,12 +65,13 @@ pub(super) fn protect_from_uninstall(context: &Context, plan: &mut Plan) -> Resu
         return announce_deletion(context, plan);
     }
 
-    let target = &plan.target;
+    let target = &plan.target.clone();
     let records = context.tools.read(&record_secrets::current(target)).require()?;
     let latest = records.iter().filter_map(ReleaseRecord::read).max_by_key(ReleaseRecord::revision);
     let Some(record) = latest else { return Ok(()) };
 
-    let mut secrets = chart_secrets::fetch(&context.tools, target, &at_risk(record.manifest()))?;
+    let names = at_risk(record.manifest(), plan);
+    let mut secrets = chart_secrets::fetch(&context.tools, target, &names)?;
     if secrets.is_empty() {
         return Ok(());
     }
@@ -86,7 +90,7 @@ pub(super) fn protect_from_uninstall(context: &Context, plan: &mut Plan) -> Resu
 /// mqctl can't edit the records of Helm's other storage drivers, so the user has to decide.
 fn announce_deletion(context: &Context, plan: &mut Plan) -> Result<()> {
     let manifest = helm::read_manifest(&context.tools.run(&helm::manifest(&plan.target))?)?;
-    let secrets = at_risk(&manifest).join(", ");
+    let secrets = at_risk(&manifest, plan).join(", ");
     if secrets.is_empty() {
         return Ok(());
     }
@@ -105,19 +109,34 @@ fn announce_deletion(context: &Context, plan: &mut Plan) -> Result<()> {
     Ok(())
 }
 
+/// The objects of one kind that may have to survive this plan's uninstall. If some are unreadable,
+/// the uninstall says so and needs the release name.
+pub(crate) fn candidates(manifest: &str, kind: &str, plan: &mut Plan) -> BTreeMap<String, Value> {
+    objects_of_kind(manifest, kind).unwrap_or_else(|unreadable| {
+        let warning = format!("Helm may delete a {kind} that applications need: {unreadable}");
+        for step in &mut plan.steps {
+            if step.ops(&plan.target, &plan.names).iter().any(uninstalls) {
+                step.warnings.push(warning.clone().into());
+                step.needs_release_name = Some("this can break applications");
+            }
+        }
+        readable_of_kind(manifest, kind)
+    })
+}
+
 fn uninstalls(op: &Op) -> bool {
     matches!(op.effect(), Effect::Uninstalls { .. })
 }
 
 /// The Secrets that an uninstall would delete. The brokers' configuration doesn't count: the next
 /// install renders it again, and must not inherit old files.
-fn at_risk(manifest: &str) -> Vec<String> {
+fn at_risk(manifest: &str, plan: &mut Plan) -> Vec<String> {
     const CONFIGURATION: &str = "rabbitmq.conf";
     let is_configuration = |secret: SecretObject| {
         secret.data.contains_key(CONFIGURATION) || secret.string_data.contains_key(CONFIGURATION)
     };
 
-    let mut secrets = objects_of_kind(manifest, "Secret");
+    let mut secrets = candidates(manifest, "Secret", plan);
     secrets.retain(|name, secret| {
         is_dns_name(name) && !is_kept(secret) && !objects::parse(secret).is_ok_and(is_configuration)
     });

@@ -48,7 +48,8 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
         let bindings = Bindings { tools: &context.tools, release: &release, state: &state };
         plan.begin_with(bindings.delete_all()?);
     }
-    let migration_steps = migration::first_steps_of_delete(context, &release, &state, args.purge)?;
+    let migration_steps =
+        migration::first_steps_of_delete(context, &release, &state, args.purge, &mut plan)?;
     plan.begin_with(migration_steps);
     plan.warnings.extend(suspension_notice(&state));
 

@@ -350,7 +350,7 @@ fn plan_checked_retirement(
     release: &Release,
     state: &ClusterState,
     new_profile: Profile,
-    deletion: Plan,
+    mut deletion: Plan,
 ) -> Result<Plan> {
     if release.profile.discovered.is_none() {
         require_independent(context, release, &new_profile)?;
@@ -370,7 +370,13 @@ fn plan_checked_retirement(
     // Without a profile, nothing is deleted, and the Services belong to another tool.
     let mut services = Vec::new();
     if release.profile.discovered.is_none() {
-        services.extend(services::keep(context, release, state, Some(&new_release))?);
+        services.extend(services::keep(
+            context,
+            release,
+            state,
+            Some(&new_release),
+            &mut deletion,
+        )?);
         services.extend(services::keep_external(release, state));
     }
 

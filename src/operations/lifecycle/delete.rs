@@ -170,9 +170,7 @@ pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<
     let state = lease::observe_when_free(context, &query)?;
     require_permissions(&state, target)?;
     require_own_release(profile, &state)?;
-    if purge {
-        require_no_leftover_brokers(release, &state)?;
-    }
+    require_no_leftover_brokers(release, &state)?;
 
     // Helm must be able to uninstall the release.
     if state.release.is_present() {
@@ -189,8 +187,8 @@ pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<
     Ok((plan, state))
 }
 
-/// An earlier uninstall may have skipped the StatefulSet, which would outlive its volumes. The
-/// operator's StatefulSet goes away with the RabbitmqCluster.
+/// An earlier uninstall may have skipped the StatefulSet, and without a release, Helm can't delete
+/// it. The operator's StatefulSet goes away with the RabbitmqCluster.
 fn require_no_leftover_brokers(release: &Release, state: &ClusterState) -> Result<(), Failure> {
     let Release { profile, target, .. } = release;
     if target.has_operator || !state.release.is_missing() || state.stateful_set.is_none() {

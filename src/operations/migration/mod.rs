@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use anyhow::Result;
 
 use crate::context::Context;
-use crate::engine::Step;
+use crate::engine::{Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure, failure_of};
 use crate::live::journal::Migration;
@@ -57,6 +57,7 @@ pub(crate) fn first_steps_of_delete(
     release: &Release,
     state: &ClusterState,
     purge: bool,
+    deletion: &mut Plan,
 ) -> Result<Vec<Step>> {
     let Release { profile, target, .. } = release;
     let Some(mark) = state.migration() else { return Ok(Vec::new()) };
@@ -74,7 +75,7 @@ pub(crate) fn first_steps_of_delete(
         require_moved(profile, mark, inventory)?;
     }
 
-    let mut steps = services::keep(context, release, state, None)?;
+    let mut steps = services::keep(context, release, state, None, deletion)?;
     steps.push(planner::mark_retired(&profile.name, target, &mark.to));
     Ok(steps)
 }

@@ -12,9 +12,9 @@ use super::AMQP_PORT;
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
-use crate::engine::{Step, Task, Verb};
+use crate::engine::{Plan, Step, Task, Verb, kept_secrets};
 use crate::error::code::ErrorCode;
-use crate::helm::record::{ReleaseRecord, objects_of_kind};
+use crate::helm::record::ReleaseRecord;
 use crate::helm::{self, record_secrets};
 use crate::kube::kubectl;
 use crate::kube::objects::container::Container;
@@ -42,6 +42,7 @@ pub(crate) fn keep(
     old: &Release,
     state: &ClusterState,
     new: Option<&Release>,
+    deletion: &mut Plan,
 ) -> Result<Vec<Step>> {
     if !state.release.is_present() {
         return Ok(Vec::new());
@@ -49,7 +50,7 @@ pub(crate) fn keep(
 
     let target = &old.target;
     let manifest = helm::read_manifest(&context.tools.run(&helm::manifest(target))?)?;
-    let declared = objects_of_kind(&manifest, "Service");
+    let declared = kept_secrets::candidates(&manifest, "Service", deletion);
 
     let names = declared.keys().filter(|name| is_dns_name(name));
     let subjects: Vec<String> = names.map(|name| Kind::Service.named(name).to_string()).collect();
@@ -158,9 +159,8 @@ impl<'a> Handover<'a> {
             return Ok(None);
         }
 
-        let query = kubectl::get(&new.target, &[Kind::Pod.named(&new.names.pods[0]).to_string()]);
-        let pods: Vec<Pod> = context.tools.read(&query).parse()?;
-        let new_broker = pods.first().and_then(|pod| pod.spec.container(&new.target.container));
+        let pod = context.tools.api(&new.target).get::<Pod>(&new.names.pods[0]).require()?;
+        let new_broker = pod.as_ref().and_then(|pod| pod.spec.container(&new.target.container));
         let old_broker = state.pod_spec().and_then(|pod| pod.container(&old.target.container));
 
         let old_broker = old_broker.cloned().unwrap_or_default();

@@ -80,6 +80,21 @@ fn refuses_if_the_old_volumes_cannot_be_kept() {
 }
 
 #[test]
+fn refuses_if_it_is_unknown_whether_the_old_volumes_can_be_kept() {
+    let world = with_bound_volumes();
+    let error = "Error from server (BadRequest): something that mqctl has never seen";
+    world.respond("kubectl * patch persistentvolume *", 1, "", error);
+
+    let run = world.run(&RESTORE);
+    run.assert_unchanged();
+    assert!(
+        run.stderr.contains("never seen") && run.stderr.contains("nothing was changed"),
+        "{run}"
+    );
+    assert!(run.hint_with("--purge").contains("delete prodmq"), "{run}");
+}
+
+#[test]
 fn a_forged_record_cannot_make_abandon_or_a_restore_delete_volumes_early() {
     let world = with_bound_volumes();
     world.record("operation", &restore_interrupted_at("filling"));

@@ -32,4 +32,5 @@ fn says_that_the_repository_is_locked() {
 
     let run = world.run_with(("RESTIC_PASSWORD", "x"), &LIST);
     assert!(run.stderr.contains("is locked by another restic process"), "{run}");
+    assert!(run.stderr.contains("`restic unlock` then removes it"), "{run}");
 }

@@ -220,6 +220,28 @@ fn rotation_applies_no_other_change_of_the_profile() {
 }
 
 #[test]
+fn rotation_with_an_unreadable_manifest_needs_the_release_name_and_an_applied_profile() {
+    let world = with_password_in_a_template();
+    let manifest = read_file(&world, "cluster/manifest");
+    world.run(&UPGRADE).assert_exit(0);
+    world.write("cluster/manifest", &format!("{manifest}---\na: b: c\n"));
+
+    let run = world.run(&ROTATE).assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.output().contains("didn't check that only the password changes"), "{run}");
+
+    let confirmed = ["credentials", "rotate", "prodmq", "--confirm", "prodmq"];
+    let profile = read_file(&world, PROFILE_FILE);
+    world.write(PROFILE_FILE, &format!("{profile}expendableQueues: [scratch]\n"));
+    let run = world.run(&confirmed);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("cannot read the chart's manifest"), "{run}");
+
+    world.write(PROFILE_FILE, &profile);
+    world.run(&confirmed).assert_exit(0);
+}
+
+#[test]
 fn resumed_rotation_applies_no_other_change_either() {
     let world = with_password_in_a_template();
     world.run_killed("kill/after", "*change_password*", &ROTATE);

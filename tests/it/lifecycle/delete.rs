@@ -2,6 +2,7 @@
 
 use insta::assert_snapshot;
 
+use crate::fixtures::charts::with_helm_record;
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::world::{SECRETS_FILE, World};
@@ -274,4 +275,15 @@ fn the_next_installation_cannot_start_only_some_of_the_brokers() {
     let secret =
         std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
     assert!(!secret.contains("deleted-brokers"), "scaling later would make the number wrong");
+}
+
+#[test]
+fn an_unreadable_secret_in_the_manifest_needs_the_release_name() {
+    let world = with_helm_record("---\nkind: Secret\na: b: c\n", "deployed");
+
+    let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.output().contains("Helm may delete a Secret"), "{run}");
+
+    world.run(&["delete", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
 }

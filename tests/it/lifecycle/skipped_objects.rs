@@ -38,6 +38,17 @@ fn keeps_the_volumes_until_the_stateful_set_is_gone() {
 }
 
 #[test]
+fn a_second_delete_names_the_stateful_set_that_was_skipped() {
+    let world = World::installed();
+    world.write("skipped-by-uninstall", "statefulset.prodmq");
+    world.run(&["delete", "prodmq", "--yes"]);
+
+    let again = world.run(&["delete", "prodmq", "--yes"]).assert_exit(78);
+    again.assert_unchanged();
+    assert!(again.stderr.contains("delete statefulset/prodmq"), "{again}");
+}
+
+#[test]
 fn names_another_object_that_is_still_there() {
     let world = with_skipped_config_map("{}");
     let run = world.run(&PURGE);

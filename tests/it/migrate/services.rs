@@ -88,3 +88,15 @@ fn keeps_a_service_that_the_user_pointed_to_the_new_brokers() {
         assert_eq!(service_patch(&world.run(command).assert_exit(0))["spec"], json!({}));
     }
 }
+
+#[test]
+fn an_unreadable_service_in_the_manifest_needs_the_release_name() {
+    let world = with_service();
+    world.write("cluster/manifest", &format!("{MANIFEST}---\nkind: Service\na: b: c\n"));
+
+    let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.output().contains("Helm may delete a Service"), "{run}");
+
+    world.run(&["delete", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
+}

@@ -13,6 +13,7 @@ use crate::engine::lost_messages::LostMessages;
 use crate::engine::{Plan, PlanRun};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
+use crate::kube::objects;
 use crate::kube::objects::manifest::Unreadable;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::live::credentials;
@@ -162,8 +163,8 @@ fn read_manifest(
         Err(unreadable) => unreadable,
     };
 
-    let documents = manifest.split("\n---\n").filter_map(|it| RenderedRelease::parse(it).ok());
-    let objects: Vec<_> = documents.flat_map(|document| document.objects().to_vec()).collect();
+    let mut objects = objects::flatten(&helm::documents::readable(manifest));
+    objects.retain(|object| RenderedRelease::new(vec![object.clone()]).is_ok());
     if rendered_stateful_set(&objects, stateful_set).is_none() {
         return Err(unreadable);
     }

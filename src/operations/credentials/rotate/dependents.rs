@@ -9,15 +9,17 @@ use super::obstacle::Obstacle;
 use super::planner::RotationInput;
 use super::rotation::NewSecretSource;
 use crate::context::Context;
+use crate::engine::deploy::gate::UNCHECKED;
 use crate::engine::{Deploy, Plan};
 use crate::error::code::ErrorCode;
 use crate::error::{self, ErrorKind, Failure};
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
+use crate::kube::objects::manifest::Unreadable;
 use crate::live::credentials::secret_readers::SecretKey;
 use crate::live::preview::render::chart_values;
 use crate::live::{Live, preview};
 use crate::operations::credentials::{applications, copies};
-use crate::profile::{Profile, Release};
+use crate::profile::{Profile, Release, record};
 use crate::system::secret::references::reference;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::text::{mqctl, text};
@@ -46,8 +48,20 @@ pub(crate) fn add(
     // Without a running broker, the next installation renders the new password.
     let is_in_values =
         source != NewSecretSource::NotYetApplied && refers_to(&release.profile, secrets, kind);
-    let upgrade = if is_in_values { Some(checked_upgrade(context, input, secrets)?) } else { None };
-    add_copies(context, release, state, upgrade, plan, secrets)
+    if !is_in_values {
+        return add_copies(context, release, state, None, plan, secrets);
+    }
+
+    let (upgrade, unreadable) = checked_upgrade(context, input, secrets)?;
+    add_copies(context, release, state, Some(upgrade), plan, secrets)?;
+    if let Some(reason) = unreadable
+        && let Some(step) = plan.steps.iter_mut().find(|step| step.deploys())
+    {
+        let warning = format!("mqctl didn't check that only the password changes: {reason}");
+        step.warnings.push(warning.into());
+        step.needs_release_name = Some(UNCHECKED);
+    }
+    Ok(())
 }
 
 /// The pods would restart before Helm could render the new cookie.
@@ -125,12 +139,13 @@ fn refers_to(profile: &Profile, secrets: &SecretStore, kind: SecretKind) -> bool
     })
 }
 
-/// Returns the Helm upgrade, after checking that it changes nothing but the password.
+/// Returns the Helm upgrade, after checking that it changes nothing but the password, or
+/// with the reason why that check couldn't run.
 fn checked_upgrade(
     context: &Context,
     input: &RotationInput<'_>,
     secrets: &SecretStore,
-) -> Result<Deploy> {
+) -> Result<(Deploy, Option<Unreadable>)> {
     let Release { profile, target, .. } = input.release;
     let source = profile.chart_source(&context.cache()?);
     if profile.uses_embedded_chart() {
@@ -139,8 +154,23 @@ fn checked_upgrade(
     let values = chart_values(profile, input.state);
 
     let render = helm::dry_run(target, &source, Profile::values_for_stdin(&values));
-    let (changes, ..) =
-        preview::compare(&context.tools, target, input.state, (render, true), Vec::new(), secrets)?;
+    let upgrade = Deploy::of_profile(input.release, input.state, &source, &values);
+    let compared =
+        preview::compare(&context.tools, target, input.state, (render, true), Vec::new(), secrets);
+    let changes = match compared {
+        Ok((changes, _)) => changes,
+        Err(error) => {
+            let reason: Unreadable = error.downcast()?;
+            if is_applied(profile, input.state) {
+                return Ok((upgrade, Some(reason)));
+            }
+
+            // A profile edit, such as fewer brokers, must not get past the guards of `upgrade`.
+            let message = format!("the profile may have changes that aren't applied; {reason}");
+            let apply = mqctl!["upgrade", profile.name].comment("apply them first");
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(apply).into());
+        }
+    };
 
     // After an interruption, the release could have either password, so allow differences wherever
     // it might be stored.
@@ -158,7 +188,17 @@ fn checked_upgrade(
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
 
-    Ok(Deploy::of_profile(input.release, input.state, &source, &values))
+    Ok((upgrade, None))
+}
+
+/// Whether the profile is the one that was last deployed. An upgrade records it before Helm runs,
+/// so the record alone doesn't prove that.
+fn is_applied(profile: &Profile, live: &Live) -> bool {
+    let recorded = live.secret_annotations.profile.as_deref().and_then(record::decode);
+    recorded == Some(record::text(profile))
+        && live.release.get().is_some_and(|release| release.status == "deployed")
+        && live.size() == profile.replicas
+        && live.pods.iter().all(|pod| pod.has_tag(&profile.image.tag))
 }
 
 /// Whether only data, environment variables or their checksums differ.
