@@ -18,6 +18,7 @@
 //! - `rollback`: reverses an unfinished rollout
 //! - `pending_release`: clears interrupted Helm operations
 //! - `brokers`: the only way to stop, start or replace a broker, with safety checks built in
+//! - `raw_objects`: reads and edits copies of a chart's objects
 
 pub mod backup;
 pub mod brokers;
@@ -30,6 +31,7 @@ pub mod lifecycle;
 pub mod migration;
 pub(crate) mod pending_release;
 pub mod profile_file;
+pub(crate) mod raw_objects;
 pub mod recovery;
 pub mod reinstall;
 pub mod restore;

@@ -9,8 +9,10 @@ use crate::diagnosis::forecast::lint;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
+use crate::helm::hooks;
 use crate::helm::manifest_diff::object_name;
 use crate::kube::kubectl::{self, Versions};
+use crate::kube::objects;
 use crate::live::preview::render::template_call;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
@@ -70,9 +72,8 @@ impl Rendering {
                 Failure::new(ErrorKind::InvalidProfile, text)
             })?;
 
-            let hooks =
-                object["metadata"]["annotations"]["helm.sh/hook"].as_str().unwrap_or_default();
-            if object["kind"].is_string() && !hooks.contains("test") {
+            let hooks = objects::annotation(&object, hooks::ANNOTATION).unwrap_or_default();
+            if !objects::kind(&object).is_empty() && !hooks.contains("test") {
                 rendering.objects.push(object);
                 rendering.documents.push(format!("{}\n", document.trim_end_matches('\n')));
             }

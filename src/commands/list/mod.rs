@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::Result;
 use clap::Args;
 use schemars::JsonSchema;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::commands::options::watch::{Frame, watch};
@@ -80,14 +80,20 @@ fn local_profiles(context: &Context, target: &Target) -> Vec<LocalProfile> {
 
 /// Reads just three fields, because full validation could require downloading the chart.
 fn read_profile(path: &Path, arguments: &[&str], target: &Target) -> Option<LocalProfile> {
+    #[derive(Deserialize)]
+    struct Place {
+        namespace: String,
+        release: Option<String>,
+        context: Option<String>,
+    }
+
     let fields = Value::from(profile::Layers::of(path).ok()?.merged());
+    let Place { namespace, release, context } = serde_json::from_value(fields).ok()?;
     let name = profile::name_of(path);
     Some(LocalProfile {
-        namespace: fields["namespace"].as_str()?.to_owned(),
-        release: fields["release"].as_str().unwrap_or(&name).to_owned(),
-        allows_context: fields["context"]
-            .as_str()
-            .is_none_or(|context| Some(context) == target.context.as_deref()),
+        namespace,
+        release: release.unwrap_or_else(|| name.clone()),
+        allows_context: context.is_none() || context == target.context,
         arguments: arguments.iter().map(|&word| word.to_owned()).collect(),
         name,
         path: path.to_owned(),

@@ -7,11 +7,13 @@ use serde_json::{Map, Value, json};
 use super::SourceRelease;
 use crate::chart;
 use crate::context::Context;
+use crate::engine::helper_pod;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::broker_check::{self, Candidate, Holder};
 use crate::live::discovery::login;
 use crate::live::state::ClusterState;
+use crate::operations::raw_objects::pod_spec;
 use crate::profile::discovered::Discovered;
 use crate::profile::{Image, Profile, Release, check_username, default_queue_type};
 use crate::rabbitmq::open_users;
@@ -208,16 +210,14 @@ fn image(old: &Image, version: &str) -> Image {
 /// The parts of the pod template that map directly to the new chart's values.
 fn pod_values(state: &ClusterState, container: &str) -> Map<String, Value> {
     let Some(set) = &state.stateful_set else { return Map::new() };
-    let pod = &set.manifest["spec"]["template"]["spec"];
+    let pod = pod_spec(&set.manifest);
 
     let mut values = Map::new();
     for key in ["nodeSelector", "tolerations", "priorityClassName"] {
         values.insert(key.to_owned(), pod[key].clone());
     }
-    let mut containers = pod["containers"].as_array().into_iter().flatten();
-    if let Some(broker) = containers.find(|it| it["name"] == container) {
-        values.insert("resources".to_owned(), broker["resources"].clone());
-    }
+    let broker = helper_pod::container(&set.manifest, container);
+    values.insert("resources".to_owned(), broker["resources"].clone());
     values.retain(|_, value| !value.is_null() && !chart::is_empty(value));
     values
 }

@@ -12,6 +12,7 @@ mod mount;
 pub(crate) mod move_volumes;
 pub(crate) mod offer;
 mod older_formats;
+pub(crate) mod profile_outline;
 pub(crate) mod repository;
 mod restartable;
 pub(crate) mod retention;

@@ -25,6 +25,8 @@ use crate::kube::target::Target;
 use crate::live::refusals::refusal;
 use crate::live::state::ClusterState;
 use crate::live::state::backup::{BackupJob, SCHEDULE};
+use crate::operations::backup::profile_outline::ProfileOutline;
+use crate::operations::raw_objects::pod_spec;
 use crate::profile::Release;
 use crate::profile::backup::Location;
 use crate::profile::exemptions::ExpendableQueues;
@@ -350,11 +352,11 @@ fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
 /// The objects that the job stores with each backup.
 fn attached_objects(volumes: &Volumes<'_>) -> Vec<ObjectName> {
     let Volumes { release, set, .. } = *volumes;
-    let fields = release.profile.text.fields();
+    let profile = ProfileOutline::of(&release.profile.text.fields());
 
-    let mut objects = attachments::referenced(release, &fields, set);
+    let mut objects = attachments::referenced(release, &profile, set);
     objects.extend(attachments::own_secrets(release));
-    objects.extend(attachments::schedule_secret(&fields));
+    objects.extend(profile.schedule_secret());
     objects.push(files::secret(&release.target));
     objects
 }
@@ -377,7 +379,7 @@ fn pod(volumes: &Volumes<'_>) -> Value {
     if !volumes.state.assigns_users {
         security["runAsUser"] = json!(65534);
     }
-    let pull_secrets = volumes.set["spec"]["template"]["spec"]["imagePullSecrets"].as_array();
+    let pull_secrets = pod_spec(volumes.set)["imagePullSecrets"].as_array();
 
     // A classic sidecar would keep the job active until its deadline, blocking the next backups.
     let native_sidecars = json!({

@@ -3,13 +3,13 @@
 use serde_json::Value;
 
 use super::mount::Mount;
-use crate::engine::helper_pod::{self, HelperPod, container};
+use crate::engine::helper_pod::{self, HelperPod};
 use crate::engine::helper_pods::StartHelperPod;
 use crate::engine::{Condition, Step};
-use crate::kube::objects;
-use crate::kube::objects::container::Probe;
+use crate::kube::objects::container::Container;
 use crate::live::state::ClusterState;
 use crate::operations::brokers::offline::PodHandling;
+use crate::operations::raw_objects::typed_pod_spec;
 use crate::profile::Release;
 
 /// A helper pod's maximum lifetime, in seconds.
@@ -25,18 +25,24 @@ pub(crate) struct Volumes<'a> {
 }
 
 impl Volumes<'_> {
+    pub(super) fn broker(&self) -> Container {
+        let pod = typed_pod_spec(self.set);
+        pod.container(&self.release.names.container).cloned().unwrap_or_default()
+    }
+
     /// Whether Kubernetes would restart a container where the Erlang VM is up but RabbitMQ is
     /// stopped.
     pub(super) fn needs_helper_pods(&self) -> bool {
-        let probe = &container(self.set, &self.release.names.container)["livenessProbe"];
-        !probe.is_null() && !objects::parse::<Probe>(probe).is_ok_and(|it| it.only_looks_for_vm())
+        self.broker().liveness_probe.is_some_and(|probe| !probe.only_looks_for_vm())
     }
 
     /// Whether a pod would never become ready while one of its virtual hosts is held back.
     pub(super) fn probes_check_vhosts(&self) -> bool {
-        let broker = container(self.set, &self.release.names.container);
-        let probes = format!("{} {}", broker["startupProbe"], broker["readinessProbe"]);
-        probes.contains("virtual") || probes.contains("aliveness")
+        let broker = self.broker();
+        broker.startup_probe.iter().chain(&broker.readiness_probe).any(|probe| {
+            let check = probe.command() + probe.path().unwrap_or_default();
+            check.contains("virtual") || check.contains("aliveness")
+        })
     }
 
     pub(super) fn pod_handling(&self) -> PodHandling {
@@ -62,11 +68,10 @@ impl Volumes<'_> {
         }
         .manifest();
 
-        let mut mounts =
-            container(self.set, &names.container)["volumeMounts"].as_array().into_iter().flatten();
-        let data = mounts.find(|mount| mount["mountPath"] == names.volume.as_str());
-        if let Some(sub_path) = data.and_then(|mount| mount.get("subPath")) {
-            pod["spec"]["containers"][0]["volumeMounts"][0]["subPath"] = sub_path.clone();
+        let mut mounts = self.broker().volume_mounts.into_iter();
+        let data = mounts.find(|mount| mount.path() == names.volume.trim_end_matches('/'));
+        if let Some(sub_path) = data.and_then(|mount| mount.sub_path) {
+            pod["spec"]["containers"][0]["volumeMounts"][0]["subPath"] = sub_path.into();
         }
 
         // Unlike `nodeName`, this lets the scheduler provision a new volume there.

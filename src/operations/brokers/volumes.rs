@@ -6,6 +6,7 @@
 //! reversed at any point.
 
 use anyhow::{Context as _, Result, ensure};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
@@ -107,7 +108,7 @@ pub(crate) struct KeepAside(pub(crate) BrokerVolume);
 
 impl Task for KeepAside {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![reserve(target, &self.0.volume, "CLAIM", &Value::Null)]
+        vec![reserve(target, &self.0.volume, "CLAIM", None)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
@@ -121,14 +122,14 @@ impl Task for KeepAside {
 
         let name = kept.old_claim();
         let claim = require_claim(run, &name, &kept.volume)?;
-        run.require(reserve(target, &kept.volume, &name, &claim["metadata"]["uid"]).command())?;
+        run.require(reserve(target, &kept.volume, &name, claim.uid()).command())?;
         Ok(())
     }
 }
 
-fn require_claim(run: &Execution<'_>, name: &str, volume: &str) -> Result<Value> {
+fn require_claim(run: &Execution<'_>, name: &str, volume: &str) -> Result<CopyableClaim> {
     let claim = fetch_claim(run, name)?;
-    let claim = claim.filter(|claim| volume_of(claim) == volume);
+    let claim = claim.filter(|claim| claim.volume() == volume);
     claim.with_context(|| format!("PVC `{name}` is no longer bound to volume `{volume}`"))
 }
 
@@ -143,53 +144,56 @@ pub(crate) fn final_metadata(claim: &VolumeClaim) -> String {
 }
 
 /// Renames a broker's claim. No pod may be using it, unless the claim has been deleted.
-pub(crate) fn set_aside(run: &Execution<'_>, manifest: &Value) -> Result<()> {
-    let claim: VolumeClaim = objects::read(manifest)?;
+pub(crate) fn set_aside(run: &Execution<'_>, claim: &CopyableClaim) -> Result<()> {
     let mut labels = run.plan.target.own_labels();
     labels[OLD_VOLUME_OF] = run.plan.target.release.as_str().into();
 
-    let metadata = json!({
-        "name": BrokerVolume::new(&claim).old_claim(),
-        "labels": labels,
-        "annotations": {FINAL_METADATA: final_metadata(&claim)},
-    });
-    rename(run, manifest, &metadata)
+    let annotations = json!({FINAL_METADATA: final_metadata(&claim.fields)});
+    let name = BrokerVolume::new(&claim.fields).old_claim();
+    rename(run, claim, &name, &NewMetadata { labels, annotations })
 }
 
 /// Renames a claim annotated with [`FINAL_METADATA`] so that a broker mounts it.
-pub(crate) fn put_in_place(run: &Execution<'_>, claim: &Value, name: &str) -> Result<()> {
-    let saved = objects::annotation(claim, FINAL_METADATA)
-        .with_context(|| format!("PVC `{}` was not created by mqctl", objects::name(claim)))?;
-
-    // Anyone who can create a claim could have written this annotation.
-    let saved: Value = serde_json::from_str(saved)?;
-    let metadata =
-        json!({"name": name, "labels": saved["labels"], "annotations": saved["annotations"]});
-    rename(run, claim, &metadata)
+pub(crate) fn put_in_place(run: &Execution<'_>, claim: &CopyableClaim, name: &str) -> Result<()> {
+    rename(run, claim, name, &serde_json::from_str(claim.require_final_metadata()?)?)
 }
 
-fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
+/// Anyone who can create a claim could have written [`FINAL_METADATA`], so nothing else is taken
+/// from it.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NewMetadata {
+    labels: Value,
+    annotations: Value,
+}
+
+fn rename(
+    run: &Execution<'_>,
+    former: &CopyableClaim,
+    name: &str,
+    new: &NewMetadata,
+) -> Result<()> {
     let target = &run.plan.target;
-    let name = metadata["name"].as_str().unwrap_or_default();
-    let volume = volume_of(former);
+    let volume = former.volume();
 
     // A claim can refer to any volume in the cluster, even one it can't bind to.
     let holder = fetch_volume(run, volume)?.unwrap_or_default().spec.claim_ref;
     ensure!(
         holder.namespace == target.namespace
-            && (holder.name == objects::name(former) || holder.name == name),
+            && (holder.name == former.name() || holder.name == name),
         "PVC `{}` refers to a volume that belongs to another claim",
-        objects::name(former)
+        former.name()
     );
 
     if let Some(existing) = fetch_claim(run, name)? {
         // This claim is left over from an interrupted rename. If that rename went the other way,
         // the claim has lost its volume, and Kubernetes will only rebind it by UID.
-        ensure!(volume_of(&existing) == volume, "PVC `{name}` is already bound to another volume");
-        run.require(reserve(target, volume, name, &existing["metadata"]["uid"]).command())?;
+        ensure!(existing.volume() == volume, "PVC `{name}` is already bound to another volume");
+        run.require(reserve(target, volume, name, existing.uid()).command())?;
     } else {
-        let claim = vec![StdinPart::Text(claim(metadata, &former["spec"]).to_string())];
-        run.require(reserve(target, volume, name, &Value::Null).command())?;
+        let metadata = json!({"name": name, "labels": new.labels, "annotations": new.annotations});
+        let claim = vec![StdinPart::Text(claim(&metadata, &former.spec).to_string())];
+        run.require(reserve(target, volume, name, None).command())?;
         run.require(kubectl::create(target, Kind::PersistentVolumeClaim, claim).command())?;
     }
 
@@ -204,8 +208,8 @@ fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
     }
 
     // A claim that was already deleted disappears with its pod.
-    if former["metadata"]["deletionTimestamp"].is_null() {
-        run.require(delete(target, objects::name(former)).command())?;
+    if former.fields.metadata.deletion_timestamp.is_none() {
+        run.require(delete(target, former.name()).command())?;
     }
     Ok(())
 }
@@ -213,14 +217,14 @@ fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
 /// The operations that rename the claim `former`.
 pub(crate) fn rename_ops(target: &Target, volume: &str, former: &str) -> Vec<Op> {
     vec![
-        reserve(target, volume, "CLAIM", &Value::Null),
+        reserve(target, volume, "CLAIM", None),
         kubectl::create(target, Kind::PersistentVolumeClaim, Vec::new()),
         delete(target, former),
     ]
 }
 
 /// Source: Kubernetes documentation, Persistent Volumes, "Reserving a `PersistentVolume`".
-fn reserve(target: &Target, volume: &str, claim: &str, uid: &Value) -> Op {
+fn reserve(target: &Target, volume: &str, claim: &str, uid: Option<&str>) -> Op {
     let patch = json!({"spec": {"claimRef": {"name": claim, "uid": uid, "resourceVersion": null}}});
     let args = ["patch", "persistentvolume", volume, "--type=merge", "--patch-file", "/dev/stdin"];
     Op::unchecked(kubectl::call(target, &args).with_stdin(vec![StdinPart::Text(patch.to_string())]))
@@ -234,16 +238,38 @@ pub(crate) fn delete(target: &Target, claim: &str) -> Op {
     kubectl::delete(target, &[Kind::PersistentVolumeClaim.named(claim)])
 }
 
-/// Returns the claim's whole manifest, because a rename copies its `spec`.
-pub(crate) fn fetch_claim(run: &Execution<'_>, name: &str) -> Result<Option<Value>> {
-    let claim = Kind::PersistentVolumeClaim.named(name).to_string();
-    Ok(run.read(&kubectl::get(&run.plan.target, &[claim])).require()?.pop())
+/// A claim with its whole `spec`, which a rename copies.
+pub(crate) struct CopyableClaim {
+    fields: VolumeClaim,
+    spec: Value,
+}
+
+impl CopyableClaim {
+    pub(crate) fn name(&self) -> &str {
+        &self.fields.metadata.name
+    }
+
+    pub(crate) fn volume(&self) -> &str {
+        &self.fields.spec.volume_name
+    }
+
+    fn uid(&self) -> Option<&str> {
+        Some(self.fields.metadata.uid.as_str()).filter(|uid| !uid.is_empty())
+    }
+
+    pub(crate) fn require_final_metadata(&self) -> Result<&str> {
+        let saved = self.fields.metadata.annotation(FINAL_METADATA);
+        saved.with_context(|| format!("PVC `{}` was not created by mqctl", self.name()))
+    }
+}
+
+pub(crate) fn fetch_claim(run: &Execution<'_>, name: &str) -> Result<Option<CopyableClaim>> {
+    let subject = Kind::PersistentVolumeClaim.named(name).to_string();
+    let found = run.read(&kubectl::get(&run.plan.target, &[subject])).require()?.pop();
+    let Some(mut claim) = found else { return Ok(None) };
+    Ok(Some(CopyableClaim { fields: objects::read(&claim)?, spec: claim["spec"].take() }))
 }
 
 pub(crate) fn fetch_volume(run: &Execution<'_>, name: &str) -> Result<Option<PersistentVolume>> {
     Ok(run.context.tools.api(&run.plan.target).get(name).require()?)
-}
-
-pub(crate) fn volume_of(claim: &Value) -> &str {
-    claim["spec"]["volumeName"].as_str().unwrap_or_default()
 }

@@ -123,7 +123,7 @@ impl OldObject {
     /// `None` if no real object could have this kind or name.
     fn read(object: &Value, target: &Target) -> Option<Self> {
         let mut resource = objects::kind(object).to_lowercase();
-        if let Some((group, _)) = object["apiVersion"].as_str()?.split_once('/') {
+        if let Some((group, _)) = objects::kind::api_version_of(object)?.split_once('/') {
             resource = format!("{resource}.{group}");
         }
 

@@ -13,8 +13,6 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::object_name;
-use crate::kube::objects;
-use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::live::data_location::Separation;
 use crate::live::gitops::SyncState;
@@ -24,6 +22,7 @@ use crate::live::state::helm_records;
 use crate::live::{Live, preview};
 use crate::operations::brokers::shutdown::{self, Shutdown};
 use crate::operations::deploy::omission::Omission;
+use crate::operations::raw_objects::{pod_spec, typed_pod_spec};
 use crate::profile::Profile;
 use crate::rabbitmq::versions::{OLDEST_TESTED, Series};
 use crate::system::units::parse_bytes;
@@ -117,13 +116,12 @@ pub(crate) fn require_true_record(live: &Live, deployed: &RenderedRelease) -> Re
 
 /// An admission webhook can cause such a difference too, so it's no reason to refuse.
 pub(crate) fn hand_edit(live: &Live, deployed: &RenderedRelease) -> Option<Omission> {
-    let template = |set: &Value| set["spec"]["template"]["spec"].clone();
-    let recorded = template(deployed.stateful_set_manifest(live.release()));
-    let running = template(&live.manifest()?);
+    let recorded = deployed.stateful_set_manifest(live.release());
+    let running = live.manifest()?;
 
     // Kubernetes adds defaults and rewrites quantities, so the templates are never equal.
-    let outline = |pod: &Value| {
-        let spec: PodSpec = objects::parse(pod).unwrap_or_default();
+    let outline = |set: &Value| {
+        let (pod, spec) = (pod_spec(set), typed_pod_spec(set));
         let broker = spec.container(&live.target().container).cloned().unwrap_or_default();
         let variables: BTreeMap<_, _> =
             broker.env.iter().map(|it| (&it.name, it.value().unwrap_or_default())).collect();
@@ -137,7 +135,7 @@ pub(crate) fn hand_edit(live: &Live, deployed: &RenderedRelease) -> Option<Omiss
         ]
     };
 
-    let pairs = outline(&recorded).into_iter().zip(outline(&running));
+    let pairs = outline(recorded).into_iter().zip(outline(&running));
     let changed: Vec<&str> =
         pairs.filter(|(old, new)| old != new).map(|((name, _), _)| name).collect();
     (!changed.is_empty()).then(|| {

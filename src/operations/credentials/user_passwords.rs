@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::Result;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::engine::{Step, Verb};
 use crate::kube::kubectl;
@@ -38,14 +38,13 @@ fn write_secret(
     }
     let Release { target, names, .. } = release;
 
-    let mut secret = json!({
+    let encoded = passwords.all.reveal_all().map(|(user, text)| (user, STANDARD.encode(text)));
+    let secret = json!({
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": {"name": names.user_passwords, "labels": target.own_labels()},
+        "data": encoded.collect::<Value>(),
     });
-    for (user, password) in passwords.all.reveal_all() {
-        secret["data"][user] = STANDARD.encode(password).into();
-    }
     let manifest = vec![StdinPart::hidden("user passwords", secret.to_string())];
 
     // `create` fails if another mqctl process stored its own passwords in the meantime.

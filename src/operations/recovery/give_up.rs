@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::{Recovery, RecoveryInput, publish};
 use crate::diagnosis::outage::evidence::absence::Absence;
 use crate::diagnosis::outage::strategy::Strategy;
+use crate::engine::helper_pod;
 use crate::engine::{Action, Condition, Plan, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -17,6 +18,7 @@ use crate::live::journal::recovery::CutOffBroker;
 use crate::live::recovery;
 use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::operations::brokers::{statefulset, stuck_pods};
+use crate::operations::raw_objects::{container_mut, pause_rollout};
 use crate::profile::Release;
 use crate::rabbitmq::pod_of;
 use crate::system::timestamp::Timestamp;
@@ -188,11 +190,8 @@ impl Recovery<'_> {
         if self.has_gate() {
             return set;
         }
-        set["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+        pause_rollout(&mut set);
 
-        let pod = &mut set["spec"]["template"]["spec"];
-        let mut containers = pod["containers"].as_array().into_iter().flatten();
-        let broker = containers.find(|it| it["name"] == self.names.container).cloned();
         let mut gate = json!({
             "name": "start-gate",
             "command": ["sh", "-c", include_str!("hold.sh")],
@@ -201,7 +200,7 @@ impl Recovery<'_> {
         });
 
         // Policies and quotas then treat it like the broker, and a probe finds the data.
-        let broker = broker.unwrap_or_default();
+        let broker = helper_pod::container(&self.desired, &self.names.container);
         for field in ["image", "imagePullPolicy", "resources", "securityContext"] {
             gate[field] = broker[field].clone();
         }
@@ -211,11 +210,11 @@ impl Recovery<'_> {
 
         // This makes a new pod read the fence file before RabbitMQ starts.
         let flags = format!("-run file eval {}", self.names.fence_file());
-        let mut containers = pod["containers"].as_array_mut().into_iter().flatten();
-        if let Some(broker) = containers.find(|it| it["name"] == self.names.container) {
+        if let Some(broker) = container_mut(&mut set, &self.names.container) {
             prepend_variable(&mut broker["env"], "ERL_AFLAGS", &flags);
         }
 
+        let pod = &mut set["spec"]["template"]["spec"];
         let source = json!({"name": self.names.start_gate, "optional": true});
         append(&mut pod["volumes"], &json!([{"name": "mqctl-hold", "configMap": source}]));
 

@@ -14,6 +14,7 @@ use crate::kube::op::Op;
 use crate::live::recovery;
 use crate::live::state::PodState;
 use crate::operations::brokers::{start, statefulset, stuck_pods};
+use crate::operations::raw_objects::{pause_rollout, set_replicas};
 use crate::profile::Release;
 use crate::system::process::StdinPart;
 use crate::text::{Command, Text, mqctl, text};
@@ -60,7 +61,7 @@ impl Recovery<'_> {
     fn hold_back_by_ordinals(&self) -> Result<Step, Failure> {
         let OrdinalRange { start, count } = self.first_ordinals()?;
         let mut without_replicas = self.without_held_pods()?;
-        without_replicas["spec"]["replicas"] = json!(0);
+        set_replicas(&mut without_replicas, 0);
 
         let set = &self.names.stateful_set;
         let list = self.held_pods().join(", ");
@@ -223,7 +224,7 @@ impl Recovery<'_> {
         if !self.has_gate() {
             let OrdinalRange { start, count } = self.first_ordinals()?;
             set["spec"]["ordinals"] = json!({"start": start});
-            set["spec"]["replicas"] = json!(count);
+            set_replicas(&mut set, count);
         }
         Ok(set)
     }
@@ -261,7 +262,7 @@ impl Recovery<'_> {
         let mut manifest = self.desired.clone();
         if self.uses_force_boot() {
             // The force-booted pod must not be replaced until the others have joined its broker.
-            manifest["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+            pause_rollout(&mut manifest);
         }
 
         let set = &self.names.stateful_set;

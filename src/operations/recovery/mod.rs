@@ -26,6 +26,7 @@ use crate::live::journal::{RecoveryInProgress, SavedStatefulSet};
 use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::operations::brokers::{start, statefulset};
 use crate::operations::credentials::rotate;
+use crate::operations::raw_objects::set_replicas;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::ClusterQueues;
 use crate::system::units::format_duration;
@@ -516,7 +517,7 @@ fn desired_statefulset(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
     };
 
     let mut set = repair_metadata::with_previous_image(input, set)?;
-    set["spec"]["replicas"] = json!(input.state.size());
+    set_replicas(&mut set, input.state.size());
     Ok(set)
 }
 

@@ -8,10 +8,12 @@ use crate::diagnosis::outage::evidence::metadata_repair::MetadataRepair;
 use crate::engine::{Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
+use crate::kube::objects;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::recovery;
 use crate::operations::brokers::statefulset;
+use crate::operations::raw_objects::{set_replicas, typed_pod_spec};
 use crate::rabbitmq::versions::Series;
 use crate::rabbitmq::{membership, pod_of};
 use crate::system::process::StdinPart;
@@ -75,7 +77,7 @@ impl Recovery<'_> {
     /// seconds.
     fn stop_all(&self) -> Step {
         let mut without_replicas = self.desired.clone();
-        without_replicas["spec"]["replicas"] = json!(0);
+        set_replicas(&mut without_replicas, 0);
 
         let detail = format!(
             "sets the image to {} in StatefulSet {}",
@@ -199,7 +201,7 @@ fn with_booted_version(
         return Ok(with_image(set, &target.container, &format!("{repository}:{booted}")));
     }
 
-    let name = set.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default();
+    let name = objects::name(&set);
     let set_image = target.kubectl(&[
         "set",
         "image",
@@ -232,9 +234,7 @@ fn with_image(mut set: Value, container: &str, image: &str) -> Value {
 }
 
 fn broker_image(set: &Value, name: &str) -> Option<String> {
-    let containers = set.pointer("/spec/template/spec/containers")?.as_array()?;
-    let broker = containers.iter().find(|container| container["name"] == name)?;
-    broker["image"].as_str().map(str::to_owned)
+    typed_pod_spec(set).container(name)?.image.clone()
 }
 
 fn list_pods(brokers: &[&String]) -> String {

@@ -4,7 +4,6 @@
 //! pod from coming back while the others keep running.
 
 use anyhow::Result;
-use serde_json::json;
 
 use super::backup_data::COPY_SECONDS;
 use super::queues::members::RestoreMembers;
@@ -25,6 +24,7 @@ use crate::kube::target::Target;
 use crate::live::recovery;
 use crate::live::state::{ClusterState, PodState};
 use crate::operations::brokers::statefulset;
+use crate::operations::raw_objects::pause_rollout;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueType};
 use crate::rabbitmq::{membership, pod_of};
 use crate::text::plurals::{count, named};
@@ -199,7 +199,7 @@ impl<'a> Recovery<'a> {
         // A survivor's pod may have the added gate. It mustn't restart until its queues have copies.
         let mut manifest = self.desired.clone();
         if !self.has_gate() {
-            manifest["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+            pause_rollout(&mut manifest);
         }
         statefulset::apply(self.state, step, &manifest)
     }

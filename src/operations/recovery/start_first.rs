@@ -13,6 +13,7 @@ use crate::kube::kubectl;
 use crate::live::recovery;
 use crate::live::state::pod::FORCE_BOOT_MARKER;
 use crate::operations::brokers::{guards, statefulset, stuck_pods};
+use crate::operations::raw_objects::{container_mut, pause_rollout};
 use crate::rabbitmq::membership;
 
 const ENTRY_POINT: &str = include_str!("entry_point.sh");
@@ -153,12 +154,9 @@ impl Recovery<'_> {
         );
 
         let mut set = self.without_held_pods()?;
-        set["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+        pause_rollout(&mut set);
 
-        let name = self.names.container.as_str();
-        if let Some(Value::Array(containers)) = set.pointer_mut("/spec/template/spec/containers")
-            && let Some(broker) = containers.iter_mut().find(|container| container["name"] == name)
-        {
+        if let Some(broker) = container_mut(&mut set, &self.names.container) {
             broker["command"] = Value::Array(command_with_script(&script, broker));
         }
         Ok(set)

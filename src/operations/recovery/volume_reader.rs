@@ -21,7 +21,7 @@ use crate::kube::api::Denier;
 use crate::kube::kubectl;
 use crate::kube::objects::manifest::Manifest;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
-use crate::kube::objects::{Event, Kind};
+use crate::kube::objects::{self, Event, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::preview::render::render_chart;
@@ -103,7 +103,7 @@ pub(crate) fn read_unread_volumes(
 
         for ((node, helper), output) in unread.into_iter().zip(&helpers).zip(outputs) {
             match &output {
-                Ok(_) => readers.extend(name_of(helper)),
+                Ok(_) => readers.push(objects::name(helper).to_owned()),
                 // A pod that has a place doesn't need the room that its helper lacked.
                 Err(unread) if node.pod.restarts == 0 && !node.pod.is_running() => {
                     node.absence = unread.absence;
@@ -140,7 +140,7 @@ fn plan(
     let task = ReadVolumes {
         manifests: helpers.to_vec(),
         set,
-        helpers: helpers.iter().filter_map(name_of).collect(),
+        helpers: helpers.iter().map(|pod| objects::name(pod).to_owned()).collect(),
         pending_since: pods.iter().map(|pod| creation_time(state, pod)).collect(),
     };
 
@@ -177,10 +177,6 @@ pub(crate) fn delete_leftovers(target: &Target, state: &ClusterState) -> Option<
     let step = Step::changes(Verb::DELETE, "old helper pods", state.helper_pods.join(", "))
         .run(helper_pod::delete(target, &state.helper_pods));
     Some(step)
-}
-
-fn name_of(manifest: &Value) -> Option<String> {
-    manifest["metadata"]["name"].as_str().map(str::to_owned)
 }
 
 /// Returns the manifest of the helper pod that reads the volume of the broker with this ordinal.

@@ -22,6 +22,7 @@ use crate::live::references::{self, Planned};
 use crate::live::rendered::RenderedRelease;
 use crate::live::state::{ClusterState, Existence};
 use crate::operations::backup::attachments::{self, Attachments};
+use crate::operations::backup::profile_outline::ProfileOutline;
 use crate::operations::backup::repository::Backup;
 use crate::profile::{Release, RestoredObjects};
 use crate::system::process::StdinPart;
@@ -135,7 +136,7 @@ impl Dependencies {
         let Release { profile, target, names } = release;
 
         let mut missing = Vec::new();
-        for secret in attachments::source_secrets(&profile.text.fields()) {
+        for secret in ProfileOutline::of(&profile.text.fields()).source_secrets() {
             if unavailable.contains(&secret) {
                 missing.push(format!("a password comes from Secret `{}`", secret.name));
             }
@@ -224,8 +225,8 @@ fn own_secrets(release: &Release, local: &SecretStore) -> Result<Vec<ObjectName>
 fn foreign_objects(release: &Release, rendered: &[Value]) -> Vec<ObjectName> {
     let set = rendered_stateful_set(rendered, &release.names.stateful_set).unwrap_or_default();
 
-    let fields = release.profile.text.fields();
-    let mut names = attachments::referenced(release, &fields, &set);
+    let profile = ProfileOutline::of(&release.profile.text.fields());
+    let mut names = attachments::referenced(release, &profile, &set);
     if let Some(secret) = schedule_secret(release).filter(|secret| !names.contains(secret)) {
         names.push(secret);
     }

@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use crate::error::{ErrorKind, Failure};
 use crate::helm::manifest_diff::object_name;
-use crate::kube::objects;
 use crate::kube::objects::manifest::Unreadable;
+use crate::kube::objects::{self, Service};
 use crate::live::rendered::RenderedRelease;
 use crate::live::state::ClusterState;
 use crate::operations::backup::repository::Backup;
@@ -103,13 +103,29 @@ fn claims_address(object: &Value) -> bool {
     if kind == "Ingress" || kind.contains("Route") || kind == "VirtualService" {
         return true;
     }
+    if kind != "Service" {
+        return false;
+    }
 
-    let spec = &object["spec"];
-    let mut ports = spec["ports"].as_array().into_iter().flatten();
-    let annotations = object["metadata"]["annotations"].as_object();
-    kind == "Service"
-        && (spec["loadBalancerIP"].as_str().is_some_and(|ip| !ip.is_empty())
-            || spec["externalIPs"].get(0).is_some()
-            || ports.any(|port| port["nodePort"].as_u64().is_some_and(|number| number > 0))
-            || annotations.is_some_and(|all| all.keys().any(|it| it.starts_with("external-dns."))))
+    // An unreadable Service may have any address.
+    let Ok(Service { metadata, spec, .. }) = objects::parse(object) else { return true };
+    spec.load_balancer_ip.is_some_and(|ip| !ip.is_empty())
+        || !spec.external_ips.is_empty()
+        || spec.ports.iter().any(|port| port.node_port.is_some_and(|number| number > 0))
+        || metadata.annotations.keys().any(|key| key.starts_with("external-dns."))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_unreadable_service_may_claim_an_address() {
+        let claims = |spec: Value| claims_address(&json!({"kind": "Service", "spec": spec}));
+        assert!(!claims(json!({"ports": [{"port": 5672, "nodePort": null}]})));
+        assert!(claims(json!({"externalIPs": ["192.0.2.1"]})));
+        assert!(claims(json!({"ports": "all"})));
+    }
 }

@@ -11,12 +11,15 @@ use crate::engine::{Condition, Step, Task, Verb, helper_pods, wait};
 use crate::kube::api::Denier;
 use crate::kube::kubectl;
 use crate::kube::objects;
+use crate::kube::objects::container::Container;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
 use crate::operations::backup::volumes::helper_mount;
+use crate::operations::raw_objects::{overwrite, pod_spec, typed_pod_spec};
 use crate::profile::Release;
 use crate::system::process::CommandSpec;
+use crate::system::units::parse_thousandths;
 
 /// The pod's time limit in seconds, which has to cover image pulls.
 const LIFETIME: u32 = 3600;
@@ -46,8 +49,9 @@ pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Optio
     // A new claim might use up a volume that the restore needs. The chart's service account may not
     // exist yet if its name is changing.
     let spec = &mut pod["spec"];
-    spec["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
-    spec["serviceAccountName"] = pod_spec(current)["serviceAccountName"].clone();
+    let account = typed_pod_spec(current).service_account_name;
+    let volumes = json!([{"name": "data", "emptyDir": {}}]);
+    overwrite(spec, &json!({"volumes": volumes, "serviceAccountName": account}));
 
     helper_pod::copy_placement(spec, pod_spec(next));
     helper_pod::add_other_images(spec, pod_spec(next));
@@ -61,17 +65,13 @@ pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Optio
     Some(step)
 }
 
-fn pod_spec(set: &Value) -> &Value {
-    &set["spec"]["template"]["spec"]
-}
-
 /// The old brokers still hold their share of the nodes, so only the increase has to fit now.
 fn request_increase(trial: &mut Value, before: &Value, after: &Value) {
     for resource in ["cpu", "memory"] {
         let request = |container: &Value| {
-            let resources = &container["resources"];
-            let amount = resources["requests"].get(resource).or(resources["limits"].get(resource));
-            amount.and_then(objects::quantity).unwrap_or(0)
+            let Container { resources, .. } = objects::parse(container).unwrap_or_default();
+            let amount = resources.request(resource).or(resources.limit(resource));
+            amount.and_then(parse_thousandths).unwrap_or(0)
         };
 
         let increase = request(after).saturating_sub(request(before));

@@ -18,8 +18,8 @@ use crate::kube::target::Target;
 use crate::live::credentials::approval::{Approval, Request};
 use crate::live::observe::fetch_object;
 use crate::operations::backup::attachments::Attachments;
-use crate::operations::backup::attachments::collect::chart_location;
 use crate::operations::backup::attachments::files::{self, AttachedFiles};
+use crate::operations::backup::profile_outline::ProfileOutline;
 use crate::operations::backup::repository::Backup;
 use crate::operations::profile_file::create::{read_files, write_profile, write_rule};
 use crate::operations::profile_file::local_inputs;
@@ -76,7 +76,8 @@ impl SavedProfile {
         let dir = format!("{name}.files");
 
         let fields = yaml::read(&backup.manifest.profile).ok().context(DAMAGED)?.value;
-        let mut edits = Edits { fields, changes: Vec::new(), warnings };
+        let outline = ProfileOutline::of(&fields);
+        let mut edits = Edits { fields, outline, changes: Vec::new(), warnings };
         edits.move_to(&release.target, &backup);
         edits.use_files(&files, &dir);
         edits.use_credentials(&release, &attachments);
@@ -159,6 +160,7 @@ impl SavedProfile {
 /// The changes that make the saved profile work on this machine and in this cluster.
 struct Edits {
     fields: Value,
+    outline: ProfileOutline,
     changes: Vec<(Vec<&'static str>, Value)>,
     warnings: Vec<Text>,
 }
@@ -191,7 +193,7 @@ impl Edits {
     fn use_files(&mut self, files: &AttachedFiles, dir: &str) {
         if files.has_definitions() {
             self.replace(&["definitions"], format!("{dir}/{}", files::DEFINITIONS));
-        } else if !self.fields["definitions"].is_null() {
+        } else if self.outline.has_definitions() {
             self.replace(&["definitions"], Value::Null);
             let warning = "the definitions file isn't in the backup, so it was removed from the \
                  profile; the brokers still have its queues, users and policies";
@@ -199,7 +201,7 @@ impl Edits {
         }
 
         if let Some(chart) = files.chart()
-            && let Some(ChartLocation::Local(_)) = chart_location(&self.fields)
+            && let Some(ChartLocation::Local(_)) = self.outline.chart_location()
         {
             self.replace(&CHART, format!("./{dir}/{chart}"));
         }
@@ -223,7 +225,7 @@ impl Edits {
 
     /// Falls back to the default StorageClass, since there's no file yet for the user to edit.
     fn use_existing_class(&mut self, context: &Context, target: &Target) {
-        let class = self.fields["storage"]["class"].as_str().filter(|class| is_dns_name(class));
+        let class = self.outline.storage_class().filter(|class| is_dns_name(class));
         let Some(class) = class else { return };
 
         let found = fetch_object::<Value>(&context.tools, target, format!("storageclass/{class}"));

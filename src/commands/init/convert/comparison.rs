@@ -16,6 +16,7 @@ use crate::chart::{self, POLICY};
 use crate::context::Context;
 use crate::helm::manifest_diff::{ChangeKind, ManifestDiff, ObjectChange};
 use crate::helm::{self, hidden_values, hooks};
+use crate::kube::objects;
 use crate::kube::objects::manifest::{Manifest, Unreadable};
 use crate::live::preview::render::{chart_values, starts_in_parallel, template_call};
 use crate::live::state::ClusterState;
@@ -268,7 +269,7 @@ fn accumulate(
 fn without_hooks(manifest: &str) -> Result<String, Unreadable> {
     let mut kept = String::new();
     for object in Manifest::parse(manifest)?.objects() {
-        if object["metadata"]["annotations"][hooks::ANNOTATION].is_null() {
+        if objects::annotation(object, hooks::ANNOTATION).is_none() {
             kept += &format!("---\n{object}\n");
         }
     }

@@ -145,9 +145,10 @@ fn find_secret<'a>(rendered: &'a [Value], name: &str) -> Option<&'a Value> {
 }
 
 fn read_key(secret: &Value, key: &str) -> Option<Secret> {
-    match secret["stringData"][key].as_str() {
+    let secret: SecretObject = objects::read(secret).ok()?;
+    match secret.string_data.get(key).and_then(Value::as_str) {
         Some(text) => Secret::new(text),
-        None => objects::read::<SecretObject>(secret).ok()?.decode(key),
+        None => secret.decode(key),
     }
 }
 

@@ -7,17 +7,15 @@ use anyhow::Result;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize as _;
-use serde_json::Value;
 
-use super::{
-    Attachments, Content, FILE, checksum, files, own_secrets, referenced, schedule_secret,
-};
-use crate::chart::{ChartLocation, EmbeddedChart};
+use super::{Attachments, Content, FILE, checksum, files, own_secrets, referenced};
+use crate::chart::ChartLocation;
 use crate::context::Context;
 use crate::engine::Step;
 use crate::kube::objects::reference::ReferencedKind;
 use crate::kube::objects::{self, Kind};
 use crate::live::references;
+use crate::operations::backup::profile_outline::ProfileOutline;
 use crate::operations::backup::repository::{Backup, Repository};
 use crate::operations::backup::volumes::Volumes;
 use crate::system::yaml;
@@ -40,16 +38,16 @@ impl Collected {
         recorded: &str,
         repository: &Repository,
     ) -> Result<Self> {
-        let fields = yaml::parse_lenient(recorded).unwrap_or_default();
+        let profile = ProfileOutline::of(&yaml::parse_lenient(recorded).unwrap_or_default());
         let mut collected =
-            Self { requirements: requirements(volumes, &fields), ..Self::default() };
+            Self { requirements: requirements(volumes, &profile), ..Self::default() };
 
         if recorded.is_empty() {
             collected.requirements.insert("a profile (the release has none)".to_owned());
         }
 
-        collected.add_objects(context, volumes, &fields, repository)?;
-        collected.add_files(volumes, &fields);
+        collected.add_objects(context, volumes, &profile, repository)?;
+        collected.add_files(volumes, &profile);
         Ok(collected)
     }
 
@@ -57,19 +55,19 @@ impl Collected {
         &mut self,
         context: &Context,
         volumes: &Volumes<'_>,
-        fields: &Value,
+        profile: &ProfileOutline,
         repository: &Repository,
     ) -> Result<()> {
         let Volumes { release, set, .. } = *volumes;
-        let mut wanted = referenced(release, fields, set);
+        let mut wanted = referenced(release, profile, set);
         wanted.extend(own_secrets(release));
-        if fields["backup"]["schedule"].is_string() {
+        if profile.has_schedule() {
             wanted.push(files::secret(&release.target));
         }
 
         // This Secret unlocks the schedule's repository, so it must not end up in another one.
-        if fields["backup"]["repository"] == repository.to_string() {
-            wanted.extend(schedule_secret(fields));
+        if profile.repository() == Some(&repository.to_string()) {
+            wanted.extend(profile.schedule_secret());
         }
 
         let names: Vec<String> = wanted.iter().map(ToString::to_string).collect();
@@ -97,12 +95,12 @@ impl Collected {
         Ok(())
     }
 
-    fn add_files(&mut self, volumes: &Volumes<'_>, fields: &Value) {
+    fn add_files(&mut self, volumes: &Volumes<'_>, profile: &ProfileOutline) {
         let release = volumes.release;
         let stored = self.attachments.objects.remove(&files::secret(&release.target).to_string());
 
-        let has_local_chart = matches!(chart_location(fields), Some(ChartLocation::Local(_)));
-        if fields["definitions"].is_null() && !has_local_chart {
+        let has_local_chart = matches!(profile.chart_location(), Some(ChartLocation::Local(_)));
+        if !profile.has_definitions() && !has_local_chart {
             return;
         }
 
@@ -152,16 +150,7 @@ impl Collected {
     }
 }
 
-/// `None` for mqctl's own charts.
-pub(crate) fn chart_location(fields: &Value) -> Option<ChartLocation> {
-    let reference = fields["chart"]["ref"].as_str()?;
-    if EmbeddedChart::from_reference(reference).is_some() {
-        return None;
-    }
-    ChartLocation::read(reference).ok()
-}
-
-fn requirements(volumes: &Volumes<'_>, fields: &Value) -> BTreeSet<String> {
+fn requirements(volumes: &Volumes<'_>, profile: &ProfileOutline) -> BTreeSet<String> {
     use ReferencedKind::{PersistentVolumeClaim, PriorityClass, RuntimeClass};
 
     let mut requirements = BTreeSet::new();
@@ -175,7 +164,7 @@ fn requirements(volumes: &Volumes<'_>, fields: &Value) -> BTreeSet<String> {
         requirements.insert(format!("Secret `{secret}`, if applications read it"));
     }
 
-    if let Some(ChartLocation::Remote(chart)) = chart_location(fields) {
+    if let Some(ChartLocation::Remote(chart)) = profile.chart_location() {
         requirements.insert(format!("the chart `{chart}` from its repository"));
     }
     if volumes.release.target.has_operator {

@@ -12,9 +12,10 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::profile_outline::ProfileOutline;
 use super::repository::{Backup, read_json};
-use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::{Kind, ObjectName};
+use crate::operations::raw_objects::{overwrite, typed_pod_spec};
 use crate::profile::Release;
 use crate::system::digest;
 use crate::system::dns_names::is_dns_name;
@@ -72,10 +73,10 @@ impl Attachments {
             return None;
         }
 
+        let kind = if name.kind == Kind::Secret { "Secret" } else { "ConfigMap" };
+        let header = json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": name.name}});
         let mut object = json!(content);
-        object["apiVersion"] = "v1".into();
-        object["kind"] = if name.kind == Kind::Secret { "Secret" } else { "ConfigMap" }.into();
-        object["metadata"] = json!({"name": name.name});
+        overwrite(&mut object, &header);
         Some(object)
     }
 
@@ -113,34 +114,18 @@ pub(super) fn own_secrets(release: &Release) -> [ObjectName; 4] {
         .map(|name| Kind::Secret.named(name))
 }
 
-/// The Secrets that the profile reads passwords or the Erlang cookie from.
-pub(crate) fn source_secrets(fields: &Value) -> Vec<ObjectName> {
-    let credentials = SecretKind::BOTH.map(|kind| &fields["credentials"][kind.key()]);
-    let users = fields["users"].as_array().into_iter().flatten().map(|user| &user["password"]);
-
-    let sources = credentials.into_iter().chain(users);
-    sources.filter_map(|source| secret_named(&source["secret"]["name"])).collect()
-}
-
-pub(super) fn schedule_secret(fields: &Value) -> Option<ObjectName> {
-    secret_named(&fields["backup"]["secret"])
-}
-
 /// The Secrets and ConfigMaps that the release refers to, except for mqctl's own and the schedule's.
-///
-/// A scheduled backup has only the recorded profile and no chart to validate it with, so `fields` is
-/// the plain YAML. `set` is the StatefulSet.
-pub(crate) fn referenced(release: &Release, fields: &Value, set: &Value) -> Vec<ObjectName> {
-    let mut objects = source_secrets(fields);
-    let ingress = &fields["values"]["ingress"];
-    objects
-        .extend(["tlsSecret", "existingSecret"].iter().filter_map(|it| secret_named(&ingress[it])));
+/// `set` is the StatefulSet.
+pub(crate) fn referenced(
+    release: &Release,
+    profile: &ProfileOutline,
+    set: &Value,
+) -> Vec<ObjectName> {
+    let mut objects = profile.source_secrets();
+    objects.extend(profile.ingress_secrets());
 
-    let pod = &set["spec"]["template"]["spec"];
-    let pull_secrets = pod["imagePullSecrets"].as_array().into_iter().flatten();
-    objects.extend(pull_secrets.filter_map(|secret| secret_named(&secret["name"])));
-
-    let pod = PodSpec::deserialize(pod).unwrap_or_default();
+    let pod = typed_pod_spec(set);
+    objects.extend(pod.image_pull_secrets.iter().map(|secret| Kind::Secret.named(secret.name())));
     objects.extend(pod.secret_names().into_iter().map(|name| Kind::Secret.named(name)));
     objects.extend(pod.config_map_uses().iter().map(|used| Kind::ConfigMap.named(used.secret)));
 
@@ -148,10 +133,6 @@ pub(crate) fn referenced(release: &Release, fields: &Value, set: &Value) -> Vec<
     objects.sort_by_key(ToString::to_string);
     objects.dedup();
     objects
-}
-
-fn secret_named(name: &Value) -> Option<ObjectName> {
-    name.as_str().filter(|name| is_dns_name(name)).map(|name| Kind::Secret.named(name))
 }
 
 /// Whether mqctl or the operator creates the object.

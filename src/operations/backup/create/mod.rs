@@ -19,15 +19,17 @@ use crate::engine::{Plan, lease};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
+use crate::kube::objects::container::SecretSource;
 use crate::live::Live;
 use crate::live::observe::permissions::{MOVE_PERMISSIONS, RECOVER_PERMISSIONS};
 use crate::live::observe::{StateQuery, require_readable_journal};
 use crate::live::queues::fetch_queues;
 use crate::live::refusals::{refusal, require_running_set, unreadable_queues};
 use crate::live::state::ClusterState;
-use crate::live::state::backup::BackupId;
-use crate::live::state::lineage::{self, BrokerData, CurrentData, Lineage, RECOMMENDED_FOR};
+use crate::live::state::backup::{BackupId, BrokerData, Lineage};
+use crate::live::state::lineage::{self, CurrentData, RECOMMENDED_FOR};
 use crate::operations::brokers::offline::Offline;
+use crate::operations::raw_objects::typed_pod_spec;
 use crate::profile::{Release, record};
 use crate::rabbitmq::backup::{self, BrokerCopy};
 use crate::rabbitmq::message_counts::{self, CountedQueue, MessageCounts};
@@ -282,10 +284,7 @@ fn require_tools(context: &Context, release: &Release) -> Result<()> {
 /// The part of the manifest that comes from Kubernetes.
 fn describe_release(volumes: &Volumes<'_>) -> Manifest {
     let Volumes { release: Release { profile, names, .. }, state, set } = volumes;
-    let broker = helper_pod::container(set, &names.container);
-    let pull_secrets = set["spec"]["template"]["spec"]["imagePullSecrets"].as_array();
-    let pull_secrets =
-        pull_secrets.into_iter().flatten().filter_map(|secret| secret["name"].as_str());
+    let pull_secrets = typed_pod_spec(set).image_pull_secrets;
 
     // Prefer the applied profile, which matches the volumes. The file may have changed since.
     let recorded = state.secret_annotations.profile.as_deref().and_then(record::decode);
@@ -293,10 +292,15 @@ fn describe_release(volumes: &Volumes<'_>) -> Manifest {
 
     Manifest {
         format: FORMAT,
-        image: broker["image"].as_str().unwrap_or_default().to_owned(),
-        pull_secrets: pull_secrets.map(str::to_owned).collect(),
+        image: volumes.broker().image.unwrap_or_default(),
+        pull_secrets: pull_secrets
+            .iter()
+            .map(SecretSource::name)
+            .filter(|it| !it.is_empty())
+            .map(str::to_owned)
+            .collect(),
         user: (!state.assigns_users).then_some(names.user),
-        resources: broker["resources"].clone(),
+        resources: helper_pod::container(set, &names.container)["resources"].clone(),
         mount: names.volume.clone(),
         claim_annotations: state.volume_annotations().unwrap_or_default(),
         profile: recorded.unwrap_or_else(|| record::text(profile)),

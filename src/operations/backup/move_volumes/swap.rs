@@ -7,14 +7,12 @@ use serde_json::{Value, json};
 use crate::chart::ResourceNames;
 use crate::engine::Task;
 use crate::engine::execution::Execution;
+use crate::kube::objects::Kind;
 use crate::kube::objects::pod::Pod;
-use crate::kube::objects::{self, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::VolumeClaim;
-use crate::operations::brokers::volumes::{
-    self, FINAL_METADATA, fetch_claim, fetch_volume, volume_of,
-};
+use crate::operations::brokers::volumes::{self, FINAL_METADATA, fetch_claim, fetch_volume};
 use crate::profile::Release;
 
 pub(super) fn new_name(claim: &str) -> String {
@@ -59,18 +57,14 @@ impl Task for SwapVolumes {
             ensure!(!self.is_copied, "the new volume for `{}` is gone", self.claim);
             return Ok(());
         };
-        let name = objects::name(&new);
-        ensure!(
-            objects::annotation(&new, FINAL_METADATA).is_some(),
-            "PVC `{name}` was not created by mqctl"
-        );
+        new.require_final_metadata()?;
 
         let present = fetch_claim(run, &self.claim)?;
-        if let Some(old) = present.filter(|present| volume_of(present) != volume_of(&new)) {
-            let volume = fetch_volume(run, volume_of(&old))?.context("the old volume is gone")?;
+        if let Some(old) = present.filter(|present| present.volume() != new.volume()) {
+            let volume = fetch_volume(run, old.volume())?.context("the old volume is gone")?;
             let has_begun = volume.spec.claim_ref.name != self.claim;
             if !has_begun && !self.is_copied {
-                return run.require(volumes::delete(target, name).command()).map(drop);
+                return run.require(volumes::delete(target, new.name()).command()).map(drop);
             }
 
             self.require_unused(run)?;

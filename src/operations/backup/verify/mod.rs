@@ -13,6 +13,7 @@ use super::mount::Mount;
 use super::repository::Backup;
 use crate::context::Context;
 use crate::engine::{Condition, LocalChange, Plan, Step, Verb};
+use crate::kube::objects::Namespace;
 use crate::kube::{kubectl, objects};
 use crate::live::state::ClusterState;
 use crate::profile::Release;
@@ -26,8 +27,8 @@ pub(crate) mod tasks;
 /// Plans to delete the namespace left behind by an interrupted run, if any.
 pub(crate) fn abandon(context: &Context, live: &Release) -> Result<Option<Plan>> {
     let release = Release { target: scratch::target(&live.target), ..live.clone() };
-    let get = kubectl::get(&live.target, &[format!("namespace/{}", release.target.namespace)]);
-    if context.tools.read(&get).permitted()?.is_empty() {
+    let found = context.tools.api(&live.target).get::<Namespace>(&release.target.namespace);
+    if found.permitted()?.is_none() {
         return Ok(None);
     }
 
@@ -57,7 +58,7 @@ pub(crate) fn fetch_pull_secrets(
     secrets.retain(|secret| secret["type"] == "kubernetes.io/dockerconfigjson");
     for secret in &mut secrets {
         secret["metadata"] =
-            json!({"name": secret["metadata"]["name"], "labels": live.target.own_labels()});
+            json!({"name": objects::name(secret), "labels": live.target.own_labels()});
     }
     Ok(secrets)
 }

@@ -10,6 +10,7 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::operations::backup::manifest::{Manifest, SCRATCH_DIR};
 use crate::operations::backup::volumes::MAX_COPY_SECONDS;
+use crate::operations::raw_objects::overwrite;
 use crate::profile::Release;
 use crate::rabbitmq::backup::BrokerCopy;
 use crate::system::digest;
@@ -44,8 +45,9 @@ pub(super) fn delete(target: &Target) -> Op {
 /// Fails if the namespace already exists.
 pub(super) fn create_namespace(target: &Target) -> Op {
     let mut namespace = kubectl::namespace(target);
-    namespace["metadata"]["labels"] = target.own_labels();
-    namespace["metadata"]["labels"][LABEL] = target.namespace.as_str().into();
+    let mut labels = target.own_labels();
+    labels[LABEL] = target.namespace.as_str().into();
+    namespace["metadata"]["labels"] = labels;
     let create = kubectl::call(target, &["create", "--filename", "-"]);
     Op::unchecked(create.with_stdin(vec![StdinPart::Text(namespace.to_string())]))
 }
@@ -106,12 +108,15 @@ fn pod(release: &Release, manifest: &Manifest, copy: &BrokerCopy) -> Value {
     .manifest();
     helper_pod::add_volume(&mut pod, SCRATCH_DIR, &json!({"name": "scratch", "emptyDir": {}}));
 
-    // With cluster DNS, the old node names would resolve to the live brokers.
+    let pull_secrets = manifest.pull_secrets.iter().map(|name| json!({"name": name}));
+    let settings = json!({
+        // With cluster DNS, the old node names would resolve to the live brokers.
+        "dnsPolicy": "None",
+        "dnsConfig": {"nameservers": ["127.0.0.1"]},
+        "imagePullSecrets": pull_secrets.collect::<Value>(),
+    });
     let spec = &mut pod["spec"];
-    spec["dnsPolicy"] = json!("None");
-    spec["dnsConfig"] = json!({"nameservers": ["127.0.0.1"]});
-    spec["imagePullSecrets"] =
-        manifest.pull_secrets.iter().map(|name| json!({"name": name})).collect();
+    overwrite(spec, &settings);
 
     let variables = [
         ("HOME", SCRATCH_DIR),
@@ -121,8 +126,7 @@ fn pod(release: &Release, manifest: &Manifest, copy: &BrokerCopy) -> Value {
         ("RABBITMQ_MNESIA_DIR", &copy.dir),
         ("RABBITMQ_FEATURE_FLAGS_FILE", &copy.flags_file),
     ];
-    let container = &mut spec["containers"][0];
-    container["env"] = json!(variables.map(|(name, value)| json!({"name": name, "value": value})));
-    container["resources"] = manifest.resources();
+    let env = variables.map(|(name, value)| json!({"name": name, "value": value}));
+    overwrite(&mut spec["containers"][0], &json!({"env": env, "resources": manifest.resources()}));
     pod
 }

@@ -17,6 +17,7 @@ use crate::kube::objects::{self, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::{BrokerPod, PodState};
+use crate::operations::raw_objects::{overwrite, pod_spec};
 use crate::system::units::format_duration;
 
 mod data_access;
@@ -113,7 +114,7 @@ struct Template<'a> {
 
 impl<'a> Template<'a> {
     fn read(manifest: &'a Value, container: &'a str) -> Result<Self> {
-        let pod = Ids::of(&manifest["spec"]["template"]["spec"])?;
+        let pod = Ids::of(pod_spec(manifest))?;
         let broker = Ids::of(helper_pod::container(manifest, container))?;
         let ids = Ids {
             run_as_user: broker.run_as_user.or(pod.run_as_user),
@@ -148,21 +149,24 @@ impl<'a> Template<'a> {
         .manifest();
 
         let spec = &mut pod["spec"];
-        spec["serviceAccountName"] = json!(account);
-        spec["volumes"] = json!([]);
-        spec["containers"][0]["volumeMounts"] = json!([]);
+        overwrite(spec, &json!({"serviceAccountName": account, "volumes": []}));
 
         // An old chart may predate the namespace's Pod Security level.
-        if spec["securityContext"]["seccompProfile"].is_null() {
-            spec["securityContext"]["seccompProfile"] = json!({"type": "RuntimeDefault"});
+        let seccomp = &mut spec["securityContext"]["seccompProfile"];
+        if seccomp.is_null() {
+            *seccomp = json!({"type": "RuntimeDefault"});
         }
-        let security = &mut spec["containers"][0]["securityContext"];
-        security["runAsNonRoot"] = json!(self.ids.run_as_user != Some(0));
-        security["privileged"] = json!(false);
-        security["allowPrivilegeEscalation"] = json!(false);
-        security["capabilities"] = json!({"drop": ["ALL"]});
+        let restricted = json!({
+            "runAsNonRoot": self.ids.run_as_user != Some(0),
+            "privileged": false,
+            "allowPrivilegeEscalation": false,
+            "capabilities": {"drop": ["ALL"]},
+        });
+        let container = &mut spec["containers"][0];
+        container["volumeMounts"] = json!([]);
+        overwrite(&mut container["securityContext"], &restricted);
 
-        let brokers = &self.manifest["spec"]["template"]["spec"];
+        let brokers = pod_spec(self.manifest);
         helper_pod::add_other_images(spec, brokers);
         if node.is_none() {
             helper_pod::copy_placement(spec, brokers);

@@ -17,7 +17,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::{self, ChartSource};
 use crate::kube::objects::manifest::Manifest;
-use crate::kube::objects::{Kind, SecretObject};
+use crate::kube::objects::{self, Kind, SecretObject};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, secret_mounts};
@@ -59,9 +59,10 @@ impl Authority {
         let Some(path) = &self.copy else { return Ok(None) };
         let Some(yaml) = secrets_file::read_private(path)? else { return Ok(None) };
 
-        let data = serde_yaml::from_str::<Value>(&yaml).unwrap_or_default()["data"].clone();
-        if data["tls.crt"].is_string() && data["tls.key"].is_string() {
-            return Ok(Some(data));
+        let secret: Value = serde_yaml::from_str(&yaml).unwrap_or_default();
+        let SecretObject { data, .. } = objects::parse(&secret).unwrap_or_default();
+        if data.contains_key("tls.crt") && data.contains_key("tls.key") {
+            return Ok(Some(json!(data)));
         }
 
         let message =
@@ -252,7 +253,7 @@ fn signing_values(authority: &Value, names: &[String]) -> Value {
 pub(crate) fn throwaway(run: &Execution<'_>, names: &[String]) -> Result<Value> {
     let render = |values| -> Result<Value> {
         let manifest = Manifest::parse(&render_secret(run, "throwaway", values)?)?;
-        Ok(manifest.into_objects().pop().unwrap_or_default()["data"].take())
+        Ok(json!(manifest.all::<SecretObject>()?.pop().unwrap_or_default().data))
     };
     render(signing_values(&render(json!({}))?, names))
 }

@@ -87,18 +87,16 @@ impl Drafter<'_> {
                 continue;
             };
 
-            let mut entry = json!({"name": name, "port": port});
-            if target != *port {
-                entry["targetPort"] = target.into();
-            }
-            if protocol.as_ref().is_some_and(|protocol| protocol != "TCP") {
-                entry["protocol"] = json!(protocol);
-            }
-            if app_protocol.is_some() {
-                entry["appProtocol"] = json!(app_protocol);
-            }
-            if node_port.is_some() {
-                entry["nodePort"] = json!(node_port);
+            let mut entry = json!({
+                "name": name,
+                "port": port,
+                "targetPort": (target != *port).then_some(target),
+                "protocol": protocol.as_ref().filter(|protocol| *protocol != "TCP"),
+                "appProtocol": app_protocol,
+                "nodePort": node_port,
+            });
+            if let Some(fields) = entry.as_object_mut() {
+                fields.retain(|_, value| !value.is_null());
             }
 
             self.extend(&what, "values.service.ports", &json!([entry]));
