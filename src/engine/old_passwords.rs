@@ -46,7 +46,7 @@ pub(crate) fn announce(plan: &mut Plan, holders: &[Holder], step: Option<usize>)
             line.push(text!["; restart it first: ", restart]);
         }
 
-        match step.filter(|_| holder.secret.is_some()) {
+        match step.filter(|_| holder.needs_confirmation()) {
             Some(step) => {
                 let caveat = Caveat { reason: "this locks out applications", lines: vec![line] };
                 plan.steps[step].add_caveat(caveat);

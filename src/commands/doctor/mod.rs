@@ -15,7 +15,7 @@ use crate::diagnosis::doctor::collect::{DoctorInput, examine};
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::Severity;
 use crate::diagnosis::health::unknown::unknown;
-use crate::diagnosis::health::verdict::Verdict;
+use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::live::data_location::require_deployed_names;
@@ -131,7 +131,7 @@ pub(crate) fn run(args: &DoctorArgs, context: &Context) -> Result<ExitCode> {
 fn exit_code(args: &DoctorArgs, diagnosis: &Diagnosis<'_>) -> ExitCode {
     let has_warnings = diagnosis.highest_severity() == Some(Severity::Warning);
     match diagnosis.verdict() {
-        Verdict::Healthy if args.detailed_exitcode && has_warnings => ExitCode::ChangesFound,
+        HealthVerdict::Healthy if args.detailed_exitcode && has_warnings => ExitCode::ChangesFound,
         verdict => verdict.outcome(ExitCode::ErrorsFound),
     }
 }
@@ -156,7 +156,7 @@ fn examine_cluster(
         // A broker that isn't running yet may still fail.
         let is_done = !args.wait
             || (snapshot.all_brokers_running()
-                && Diagnosis::new(target, &snapshot, filter).verdict() == Verdict::Healthy);
+                && Diagnosis::new(target, &snapshot, filter).verdict() == HealthVerdict::Healthy);
         Ok(if is_done { Break(snapshot) } else { Continue(snapshot) })
     };
     let timeout = if args.wait { profile.timeouts.boot } else { Duration::ZERO };

@@ -15,7 +15,7 @@ use crate::diagnosis::doctor::snapshot::last_change::LastChange;
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::{ClientEffect, FailingClients};
 use crate::diagnosis::finding::{Finding, Severity, list_possible_causes};
-use crate::diagnosis::health::verdict::Verdict;
+use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::diagnosis::symptoms::Symptom;
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
@@ -62,7 +62,7 @@ pub struct Diagnosis<'a> {
     hides_fault: bool,
     /// The layer of each visible finding, including consequences.
     shown: Vec<Layer>,
-    verdict: Verdict,
+    verdict: HealthVerdict,
     /// Whether advice shrinks to one line.
     folds_advice: bool,
 }
@@ -72,7 +72,7 @@ pub struct Diagnosis<'a> {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Findings<'a> {
     target: &'a Target,
-    verdict: Verdict,
+    verdict: HealthVerdict,
     /// Describes the brokers. They can be healthy while `failingClients` isn't empty.
     healthy: bool,
     /// The clients that are being refused, blocked or disconnected, or can't reach a broker.
@@ -133,8 +133,10 @@ impl<'a> Diagnosis<'a> {
         let is_faulty = is_down || groups.iter().any(|group| group.finding.severity >= threshold);
 
         // Applications only affect the verdict when warnings do.
-        let verdict = match Verdict::new(is_faulty, &snapshot.failed_reads) {
-            Verdict::Healthy if filter.strict => Verdict::new(false, &snapshot.applications.failed),
+        let verdict = match HealthVerdict::new(is_faulty, &snapshot.failed_reads) {
+            HealthVerdict::Healthy if filter.strict => {
+                HealthVerdict::new(false, &snapshot.applications.failed)
+            }
             verdict => verdict,
         };
 
@@ -157,7 +159,7 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    pub fn verdict(&self) -> Verdict {
+    pub fn verdict(&self) -> HealthVerdict {
         self.verdict
     }
 
@@ -207,7 +209,10 @@ impl<'a> Diagnosis<'a> {
         page.append(failed_read::page(&self.snapshot.failed_reads));
 
         let has_errors = self.highest_severity() == Some(Severity::Error);
-        if self.verdict == Verdict::Unhealthy && !has_errors && !self.snapshot.problems.is_empty() {
+        if self.verdict == HealthVerdict::Unhealthy
+            && !has_errors
+            && !self.snapshot.problems.is_empty()
+        {
             let wait = mqctl!["doctor", self.snapshot.profile.name, "--wait", "--timeout", "2m"];
             page.labeled(Style::Label, "Next:", wait.comment("waits for the brokers"));
         }
@@ -232,7 +237,7 @@ impl<'a> Diagnosis<'a> {
         Findings {
             target: self.target,
             verdict: self.verdict,
-            healthy: self.verdict == Verdict::Healthy,
+            healthy: self.verdict == HealthVerdict::Healthy,
             failing_clients: self.failing_clients(),
             failed_reads: &self.snapshot.failed_reads,
             checks: RULES.len(),
@@ -265,10 +270,12 @@ impl<'a> Diagnosis<'a> {
         let failures: Vec<String> = self.failing_clients().iter().map(describe_failure).collect();
         let failures = failures.join(", and ");
         let mut parts = match self.verdict {
-            Verdict::Healthy if !failures.is_empty() => {
+            HealthVerdict::Healthy if !failures.is_empty() => {
                 vec![Style::Bad.text(format!("up, but {failures}"))]
             }
-            Verdict::Healthy if self.hides_fault => vec![Style::Warning.text("problems hidden")],
+            HealthVerdict::Healthy if self.hides_fault => {
+                vec![Style::Warning.text("problems hidden")]
+            }
             verdict if !failures.is_empty() => vec![verdict.text(), Style::Bad.text(failures)],
             verdict => vec![verdict.text()],
         };
@@ -324,7 +331,7 @@ impl<'a> Diagnosis<'a> {
         };
 
         // Next to a failure, passing checks would suggest that we've ruled out every other cause.
-        let is_failing = self.verdict == Verdict::Unhealthy
+        let is_failing = self.verdict == HealthVerdict::Unhealthy
             || self.groups.iter().any(|group| group.failing_now)
             || self.snapshot.in_trouble().next().is_some()
             || self.symptoms.iter().any(|symptoms| !symptoms.is_empty());
@@ -433,7 +440,7 @@ impl<'a> Diagnosis<'a> {
             self.groups.iter().any(|group| group.finding.code == ErrorCode::ScaledToZero);
         if notes.is_empty()
             && !is_stopped
-            && self.verdict == Verdict::Unhealthy
+            && self.verdict == HealthVerdict::Unhealthy
             && self.count_of(Severity::Error) == 0
         {
             notes.extend(
@@ -475,7 +482,7 @@ impl<'a> Diagnosis<'a> {
         let now = jiff::Timestamp::from_second(self.snapshot.now.0).ok()?;
         let has_ended = end < now.to_zoned(TimeZone::UTC).date();
 
-        (has_ended && self.verdict == Verdict::Healthy).then(|| {
+        (has_ended && self.verdict == HealthVerdict::Healthy).then(|| {
             format!("Community support for RabbitMQ {series} ended in {}", end.strftime("%B %Y"))
         })
     }

@@ -10,7 +10,7 @@ use crate::chart::EmbeddedChart;
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::diagnosis::health::checkup;
-use crate::diagnosis::health::verdict::Verdict;
+use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::kube::target::INSTANCE;
 use crate::live::credentials;
 use crate::live::discovery::{self, Workload};
@@ -196,13 +196,13 @@ impl ListedRelease {
             checkup::fetch(context, &release, &secrets, StatusQuery::default(), None)
         };
         let verdict = release.map(|release| {
-            release.and_then(check).map_or(Verdict::Unknown, |checkup| checkup.verdict)
+            release.and_then(check).map_or(HealthVerdict::Unknown, |checkup| checkup.verdict)
         });
 
-        let verb = if verdict == Some(Verdict::Unhealthy) { "doctor" } else { "status" };
-        self.verdict = verdict.map(Verdict::word);
+        let verb = if verdict == Some(HealthVerdict::Unhealthy) { "doctor" } else { "status" };
+        self.verdict = verdict.map(HealthVerdict::word);
         self.next = match profile {
-            _ if verdict == Some(Verdict::Healthy) => None,
+            _ if verdict == Some(HealthVerdict::Healthy) => None,
             Some(profile) => Some(profile.command(verb)),
             None => self.workload.as_ref().map(|workload| workload.command(context, verb)),
         };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::diagnosis::health::verdict::Verdict;
+use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::diagnosis::outage::evidence::broker_reading::BrokerReading;
 use crate::diagnosis::outage::evidence::reason::Reason;
 use crate::diagnosis::outage::evidence::shutdown_order::Confidence;
@@ -22,7 +22,7 @@ use crate::system::timestamp::Timestamp;
 pub(crate) struct EvidenceDocument<'a> {
     pub(super) target: &'a Target,
     pub(super) taken: Timestamp,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: HealthVerdict,
     pub(super) healthy: bool,
     pub(super) failed_reads: &'a [FailedRead],
     pub(super) nodes: Vec<BrokerEntry<'a>>,

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 
 use crate::context::Context;
-use crate::diagnosis::health::verdict::Verdict;
+use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::diagnosis::outage::evidence::absence::Absence;
 use crate::diagnosis::outage::evidence::summary;
 use crate::diagnosis::outage::strategy::{
@@ -168,7 +168,7 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
         return run_recovery(context, outage, &selected, "recover");
     }
 
-    if EvidenceReport::new(&outage).verdict() == Verdict::Unknown {
+    if EvidenceReport::new(&outage).verdict() == HealthVerdict::Unknown {
         return Ok(print_verdict(context, &outage));
     }
     if outage.is_over() {

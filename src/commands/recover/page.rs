@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::json::{BrokerEntry, EvidenceDocument};
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::health::verdict::Verdict;
+use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::diagnosis::outage::evidence::absence::Absence;
 use crate::diagnosis::outage::evidence::broker_reading::{BrokerReading, MetadataStore};
 use crate::diagnosis::outage::evidence::reason::Reason;
@@ -68,8 +68,8 @@ impl<'a> EvidenceReport<'a> {
 
     /// A broker that Kubernetes considers ready but that didn't respond to mqctl counts as a failed
     /// read.
-    pub(crate) fn verdict(&self) -> Verdict {
-        Verdict::new(!self.evidence.healthy() || !self.problems.is_empty(), self.failed)
+    pub(crate) fn verdict(&self) -> HealthVerdict {
+        HealthVerdict::new(!self.evidence.healthy() || !self.problems.is_empty(), self.failed)
     }
 
     pub(crate) fn page(&self) -> Page {
@@ -78,17 +78,17 @@ impl<'a> EvidenceReport<'a> {
 
         let mut page = Page::new();
         match verdict {
-            Verdict::Healthy => {
+            HealthVerdict::Healthy => {
                 let brokers = count(self.evidence.nodes.len(), "broker");
                 page.line(text![headline, format!(" · {brokers} running")]);
                 page.append(failed_read::page(self.failed));
             }
-            Verdict::Unknown => {
+            HealthVerdict::Unknown => {
                 let summary = ": no broker is known to have stopped; nothing was changed";
                 page.line(text![headline, summary]);
                 page.append(failed_read::page(self.failed));
             }
-            Verdict::Unhealthy if self.evidence.healthy() => {
+            HealthVerdict::Unhealthy if self.evidence.healthy() => {
                 page.line(text![headline, ", although all brokers are running"]);
                 for problem in self.problems {
                     page.lines(
@@ -101,7 +101,7 @@ impl<'a> EvidenceReport<'a> {
                     page.labeled(Style::Label, "Next:", &first.fix);
                 }
             }
-            Verdict::Unhealthy => {
+            HealthVerdict::Unhealthy => {
                 page.line(text![headline, ": ", self.summary()]);
                 page.blank();
                 if let Conclusion::Mnesia(order) = &self.evidence.conclusion {
@@ -120,7 +120,7 @@ impl<'a> EvidenceReport<'a> {
             target: self.target,
             taken: evidence.taken,
             verdict: self.verdict(),
-            healthy: self.verdict() == Verdict::Healthy,
+            healthy: self.verdict() == HealthVerdict::Healthy,
             failed_reads: self.failed,
             nodes: evidence.nodes.iter().map(|node| BrokerEntry::new(node, evidence)).collect(),
             saved_in: self.saved_in,
@@ -153,7 +153,7 @@ impl<'a> EvidenceReport<'a> {
 
     /// Only what it takes to choose a strategy.
     pub(super) fn brief_page(&self) -> Page {
-        if self.verdict() == Verdict::Unhealthy && !self.evidence.healthy() {
+        if self.verdict() == HealthVerdict::Unhealthy && !self.evidence.healthy() {
             // With brokers out of reach, which one is newest is no longer the question.
             let has_absent = self.evidence.nodes.iter().any(|node| node.absence.is_some());
             self.evidence_page(if has_absent { Vec::new() } else { self.conclusion() })

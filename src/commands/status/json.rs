@@ -10,7 +10,7 @@ use super::last_backup::LastBackup;
 use super::report::{Phase, StatusReport};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::drift::DriftEntry;
-use crate::diagnosis::health::verdict::Verdict;
+use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::Service;
 use crate::kube::target::Target;
@@ -28,7 +28,7 @@ use crate::text::Command;
 #[serde(rename = "Status", rename_all = "camelCase")]
 pub(crate) struct StatusDocument<'a> {
     target: &'a Target,
-    verdict: Verdict,
+    verdict: HealthVerdict,
     state: Phase,
     /// What keeps the release from being healthy.
     problems: &'a [Finding],

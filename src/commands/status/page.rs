@@ -7,7 +7,7 @@ use super::report::{Phase, StatusReport};
 use crate::chart::profile_hint;
 use crate::context::Context;
 use crate::diagnosis::forecast::drift::{Difference, DriftKind};
-use crate::diagnosis::health::verdict::Verdict;
+use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::live::credentials::outdated::Outdated;
@@ -69,7 +69,7 @@ impl StatusReport<'_> {
         // For a stopped or deleted release, the page already suggests a command.
         let has_next_command = matches!(phase, Phase::Stopped | Phase::NotInstalled);
         let has_failed_revision = self.state.release.get().is_some_and(HelmRelease::failed);
-        if (self.verdict != Verdict::Healthy || has_failed_revision) && !has_next_command {
+        if (self.verdict != HealthVerdict::Healthy || has_failed_revision) && !has_next_command {
             body.labeled(Style::Label, "Next:", mqctl!["doctor", self.release.profile.name]);
         }
 
@@ -80,7 +80,7 @@ impl StatusReport<'_> {
 
     fn headline(&self) -> Text {
         let mut verdict = self.verdict.text();
-        if self.verdict == Verdict::Unhealthy {
+        if self.verdict == HealthVerdict::Unhealthy {
             verdict.push(format!(": {}", self.phase()));
         }
         text![self.release.target.headline(), "     ", verdict, "     ", self.about()]

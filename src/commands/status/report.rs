@@ -15,7 +15,7 @@ use crate::diagnosis::forecast::drift::{Difference, DriftInput};
 use crate::diagnosis::health::checkup::{self, Checkup};
 use crate::diagnosis::health::queue_summary::QueueSummary;
 use crate::diagnosis::health::stop_safety::StopSafety;
-use crate::diagnosis::health::verdict::Verdict;
+use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::kube::kubectl;
 use crate::kube::objects::node::Node;
 use crate::kube::objects::{Kind, Service};
@@ -42,7 +42,7 @@ pub(crate) struct StatusReport<'a> {
     pub(super) secrets: &'a SecretStore,
     /// What keeps the release from being healthy.
     pub(super) problems: Vec<Finding>,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: HealthVerdict,
     pub(super) drift: Vec<Difference>,
     /// Who stopped the cluster by scaling it to zero.
     pub(super) scaled_to_zero: Option<ScaledToZero>,

@@ -29,6 +29,7 @@ pub struct PodSpec {
     pub init_containers: Vec<Container>,
     pub containers: Vec<Container>,
     pub volumes: Vec<Volume>,
+    pub image_pull_secrets: Vec<SecretSource>,
     pub node_name: Option<String>,
     pub hostname: Option<String>,
     pub host_network: bool,

@@ -33,6 +33,8 @@ pub struct ServiceSpec {
     #[serde(rename = "loadBalancerIP")]
     pub load_balancer_ip: Option<String>,
     pub load_balancer_source_ranges: Vec<String>,
+    #[serde(rename = "externalIPs")]
+    pub external_ips: Vec<String>,
     pub ports: Vec<ServicePort>,
     pub selector: BTreeMap<String, String>,
     pub publish_not_ready_addresses: bool,

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::older_formats;
 use crate::live::MAX_BROKERS;
 use crate::live::journal::recovery::is_broker_name;
-use crate::live::state::lineage::Lineage;
+use crate::live::state::backup::Lineage;
 use crate::rabbitmq::backup::BrokerCopy;
 use crate::rabbitmq::message_counts::{CountedQueue, Route};
 use crate::rabbitmq::queues::QueueType;

@@ -1,7 +1,7 @@
 //! Suggests a backup or a restore in other commands' plans.
 
-use crate::live::state::backup::create_command;
-use crate::live::state::lineage::{self, DataLoss, RECOMMENDED_FOR};
+use crate::live::state::backup::{DataLoss, create_command};
+use crate::live::state::lineage::{self, RECOMMENDED_FOR};
 use crate::live::state::{BrokerSet, ClusterState};
 use crate::profile::{Profile, Release};
 use crate::text::plurals::count;

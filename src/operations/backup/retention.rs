@@ -6,8 +6,8 @@ use std::fmt;
 use super::manifest::Manifest;
 use super::repository::{Backup, Entry, Repository};
 use crate::kube::target::Target;
-use crate::live::state::backup::BackupId;
-use crate::live::state::lineage::{self, CurrentData, DataLoss, LossCause};
+use crate::live::state::backup::{BackupId, DataLoss, LossCause};
+use crate::live::state::lineage::{self, CurrentData};
 use crate::rabbitmq::message_counts::CountedQueue;
 
 /// Why retention doesn't delete a backup.

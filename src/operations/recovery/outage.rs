@@ -113,10 +113,10 @@ impl Outage {
         require_permissions_in(permissions, &state, target)?;
         require_readable_journal(&state).map_err(|error| unknown(context, target, error))?;
         chart_match::require_match(&release, state.stateful_set_spec(), None)?;
-        fetch_volume_nodes(&context.tools, &release, &mut state)?;
+        fetch_volume_nodes(&context.tools, &release, &mut state);
         if state.stateful_set.is_some() && state.pods.len() < release.names.pods.len() {
             // Only an event shows that a quota or policy rejected a pod.
-            state.fetch_events(&context.tools, target, EventScope::Namespace)?;
+            state.fetch_events(&context.tools, target, EventScope::Namespace);
         }
 
         let saved = state.evidence.get().map(SavedReadings::read).unwrap_or_default();

@@ -17,7 +17,7 @@ use crate::context::Context;
 use crate::diagnosis::doctor::collect::{DoctorInput, examine};
 use crate::diagnosis::doctor::snapshot::last_change::{LastChange, ManualEdits};
 use crate::diagnosis::health::unknown::unknown;
-use crate::diagnosis::health::verdict::Verdict;
+use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
@@ -42,7 +42,7 @@ mod redact;
 /// A bundle that hasn't been written to disk yet.
 struct NewBundle {
     files: Files,
-    verdict: Verdict,
+    verdict: HealthVerdict,
     failed_reads: Vec<FailedRead>,
     warnings: Vec<&'static str>,
 }
@@ -57,7 +57,7 @@ pub(crate) struct BundleDocument<'a> {
     written: bool,
     /// The files inside the bundle.
     files: Vec<&'a str>,
-    verdict: Verdict,
+    verdict: HealthVerdict,
     failed_reads: &'a [FailedRead],
     warnings: &'a [&'static str],
 }
