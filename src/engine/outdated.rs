@@ -3,10 +3,13 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
 use anyhow::Result;
 
 use super::{Action, Impact, LocalChange, Plan};
+use crate::system::clock::Stopwatch;
+use crate::system::parallel;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -17,6 +20,9 @@ use crate::ui::page::Page;
 /// Each booting broker changes the state once, so a command that resumes a rollout may need several
 /// attempts.
 const MAX_ATTEMPTS: usize = 5;
+
+/// Helm itself takes about this long between reading a release and changing it.
+const MAX_AGE_OF_CHECK: Duration = Duration::from_millis(1500);
 
 /// The error for a plan that wasn't started because the state changed.
 #[derive(Debug)]
@@ -75,6 +81,23 @@ pub(crate) fn require_same_state(context: &Context, plan: &Plan) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Does this work, and makes sure that the releases haven't changed until about its end. If the
+/// work is quick, the check runs alongside it, which saves several round trips.
+pub(super) fn require_same_state_after<T: Send>(
+    context: &Context,
+    plan: &Plan,
+    work: impl FnOnce() -> T + Send,
+) -> Result<T> {
+    let began = Stopwatch::start();
+    let (result, checked) = parallel::both(work, || require_same_state(context, plan));
+    checked?;
+
+    if began.elapsed() > MAX_AGE_OF_CHECK {
+        require_same_state(context, plan)?;
+    }
+    Ok(result)
 }
 
 /// Plans again, and compares the steps with the ones the user agreed to. While the prompt was open,

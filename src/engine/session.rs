@@ -50,7 +50,13 @@ impl Context {
             return Ok(ExitCode::Success);
         }
 
-        let plan = &self.check_plan(plan, secrets)?;
+        // The Lease and the journal name the user, which takes a request of its own.
+        let will_lock = !self.globals.dry_run && plan.lease_request().is_some();
+        let (checked, _) = parallel::both(
+            || self.check_plan(plan, secrets),
+            || will_lock.then(|| self.user(&plan.target)),
+        );
+        let plan = &checked?;
         if is_main {
             lease::warn_of_unfinished(self, plan);
             if self.globals.dry_run {
@@ -264,20 +270,21 @@ impl Context {
             return Ok(tried);
         }
 
-        // This can take a while, so it comes before the final state check.
         let operation = journals.operation.as_ref();
         let earlier = Baselines::left_for(plan, operation).without_outdated(self);
         let shuts_down = operation.is_some_and(OperationKind::shuts_down);
         let keeps_clients = Baselines::apply_to(operation);
         let should_save =
             shuts_down || !earlier.is_empty() || (keeps_clients && plan.stops_running_broker());
-        let (baseline, roll_call) = lock.with_renewal(|| {
+        let read_baselines = || {
             parallel::both(
                 || DataBaseline::read(self, plan, earlier.data, shuts_down),
                 || RollCall::begin(self, plan, earlier.clients),
             )
-        });
-        outdated::require_same_state(self, plan).inspect_err(|_| lock.release_unused())?;
+        };
+        let (baseline, roll_call) = lock
+            .with_renewal(|| outdated::require_same_state_after(self, plan, read_baselines))
+            .inspect_err(|_| lock.release_unused())?;
 
         if should_save {
             journals.take_over(Baselines {

@@ -9,7 +9,8 @@ use crate::kube::api::Api;
 use crate::kube::objects::Resource;
 use crate::kube::objects::pod::{Pod, Volume};
 use crate::kube::read::Objects;
-use crate::live::state::VolumeClaim;
+use crate::live::state::{PodState, VolumeClaim};
+use crate::rabbitmq::broker::Answer;
 use crate::rabbitmq::contents::{self, Contents};
 use crate::system::parallel;
 use crate::system::process::{CommandOutput, CommandSpec};
@@ -43,10 +44,18 @@ impl DataSnapshot {
         // The profile may specify fewer brokers than the release has, so list the claims and pods
         // instead of getting them by name.
         let api = context.tools.api(target);
-        let (listed_claims, listed_pods) = parallel::both(
-            || api.list::<VolumeClaim>(),
-            || api.select::<Pod>(&target.broker_selector),
-        );
+        let list = || {
+            parallel::both(
+                || api.list::<VolumeClaim>(),
+                || api.select::<Pod>(&target.broker_selector),
+            )
+        };
+
+        // A broker that the plan leaves running can be asked before the pods are known.
+        let first_ready = plan.running_pods.iter().find(|(_, state)| *state == PodState::Ready);
+        let steady = first_ready.filter(|_| !plan.stops_running_broker());
+        let (early, (listed_claims, listed_pods)) =
+            parallel::both(|| steady.map(|(pod, _)| (pod, ask(context, plan, pod))), list);
 
         let seen = earlier.iter().flat_map(|it| it.claims()).map(|it| it.metadata.name.clone());
         let known = match earlier {
@@ -73,7 +82,7 @@ impl DataSnapshot {
         let brokers = match &pods {
             // The data went with the pods, and it doesn't take a broker to confirm that.
             Ok(pods) if pods.is_empty() && was_ephemeral => Brokers::Answered(Contents::default()),
-            Ok(pods) => ask_brokers(context, plan, pods),
+            Ok(pods) => ask_brokers(context, plan, pods, early),
             Err(reason) => Brokers::Unreadable(reason.clone()),
         };
 
@@ -120,9 +129,20 @@ fn list_or_get<T: Resource>(
     list.require().or_else(|_| api.get_all(names).require()).map_err(|failure| failure.message)
 }
 
+fn ask(context: &Context, plan: &Plan, pod: &str) -> Answer<Contents> {
+    let call = contents::query();
+    run(context, &call.on(&plan.target, pod)).and_then(|reply| call.read(&reply))
+}
+
 /// Queries the brokers in turn until one speaks for the majority. A broker that started with a
-/// blank volume may form its own cluster, and knows nothing about the others' data.
-fn ask_brokers(context: &Context, plan: &Plan, pods: &[Pod]) -> Brokers {
+/// blank volume may form its own cluster, and knows nothing about the others' data. `early`
+/// is a pod's response, if one was asked already.
+fn ask_brokers(
+    context: &Context,
+    plan: &Plan,
+    pods: &[Pod],
+    mut early: Option<(&String, Answer<Contents>)>,
+) -> Brokers {
     let mut running: Vec<&Pod> = pods.iter().filter(|pod| is_running(plan, pod)).collect();
     running.sort_by_key(|pod| !is_ready(plan, pod));
 
@@ -134,9 +154,8 @@ fn ask_brokers(context: &Context, plan: &Plan, pods: &[Pod]) -> Brokers {
             continue;
         }
 
-        let call = contents::query();
-        let answer = run(context, &call.on(&plan.target, name));
-        match answer.and_then(|reply| call.read(&reply)) {
+        let known = early.take_if(|(pod, _)| *pod == name).map(|(_, answer)| answer);
+        match known.unwrap_or_else(|| ask(context, plan, name)) {
             Ok(contents) if 2 * contents.pods.len() > running.len() => {
                 return Brokers::Answered(contents);
             }
