@@ -11,9 +11,10 @@ use serde_json::{Map, Value, json};
 use super::document::{entries, text_field, vhost_and_name};
 use super::entry::Queue;
 use super::limits::Policy;
+use crate::rabbitmq::recreation;
 
 pub(crate) const KEY: &str = "delivery-limit";
-pub(crate) const VERY_LARGE: i64 = 1_000_000_000;
+pub(crate) const VERY_LARGE: i64 = recreation::LIFTED_DELIVERY_LIMIT;
 
 /// The policy for the queues that no other policy matches.
 pub(crate) const FALLBACK: &str = "mqctl-delivery-limit";

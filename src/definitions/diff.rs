@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::changes::{Change, ChangeKind};
+use super::conflict::Conflict;
 use super::document::text_field;
 use super::exported::{is_same, pairs, tags};
 use super::harm::{CutOff, Harm, PermissionChanges};
@@ -24,7 +25,7 @@ pub struct DefinitionsDiff {
     added: Vec<Change>,
     changed: Vec<Change>,
     /// Existing queues and exchanges with different properties, which an import can't change.
-    conflicts: Vec<Change>,
+    pub(crate) conflicts: Vec<Conflict>,
     /// Permissions of the profile's user that the file would restrict. An import leaves them alone.
     kept: Vec<Change>,
     /// Existing users whose password and tags come from the profile's `users`. An import leaves
@@ -131,8 +132,12 @@ impl DefinitionsDiff {
         desired: &Value,
         existing: &Value,
     ) -> bool {
+        let change = Change::between(kind, existing, &completed(desired, existing));
         let (list, is_imported) = match kind.key {
-            "queues" | "exchanges" => (&mut self.conflicts, false),
+            "queues" | "exchanges" => {
+                self.conflicts.push(Conflict::new(change, desired, existing));
+                return false;
+            }
             "users" if content.managed_users.iter().any(|name| desired["name"] == *name) => {
                 (&mut self.managed, false)
             }
@@ -141,7 +146,7 @@ impl DefinitionsDiff {
             }
             _ => (&mut self.changed, true),
         };
-        list.push(Change::between(kind, existing, &completed(desired, existing)));
+        list.push(change);
         is_imported
     }
 
@@ -188,13 +193,12 @@ impl DefinitionsDiff {
 
     /// Returns the existing queues and exchanges that differ from the file.
     pub(crate) fn conflicts(&self) -> Vec<String> {
-        objects(&self.conflicts)
+        self.conflicts.iter().map(|conflict| conflict.change.object.clone()).collect()
     }
 
     /// Warns about differences that will remain after the import, and about messages it may delete.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let remaining = [
-            (&self.conflicts, "RabbitMQ will keep the type and arguments of the existing"),
             (
                 &self.kept,
                 "the file would restrict the profile's user, so mqctl will keep the existing",
@@ -207,6 +211,11 @@ impl DefinitionsDiff {
         ];
 
         let mut warnings = Vec::new();
+        if !self.conflicts.is_empty() {
+            let kept = named(&self.conflicts());
+            warnings
+                .push(format!("RabbitMQ will keep the type and arguments of the existing {kept}"));
+        }
         for (changes, reason) in remaining {
             if !changes.is_empty() {
                 warnings.push(format!("{reason} {}", named(&objects(changes))));
@@ -218,7 +227,8 @@ impl DefinitionsDiff {
 
     /// Returns all differences, including those that an import can't resolve.
     pub(crate) fn into_changes(self) -> Vec<Change> {
-        let lists = [self.added, self.changed, self.conflicts, self.kept, self.managed];
+        let conflicts = self.conflicts.into_iter().map(|conflict| conflict.change).collect();
+        let lists = [self.added, self.changed, conflicts, self.kept, self.managed];
         lists.into_iter().flatten().collect()
     }
 

@@ -13,6 +13,7 @@ pub use left_out::{ImportPurpose, LeftOut};
 mod access;
 pub(crate) mod changes;
 mod check;
+pub(crate) mod conflict;
 pub mod content;
 pub(crate) mod delivery_limit;
 mod diff;

@@ -13,6 +13,7 @@ use super::left_out::{ImportFilter, ImportPurpose, Reason, is_built_in, qualifie
 use super::{Definitions, DefinitionsDocument, KINDS, Kind};
 use crate::profile::Profile;
 use crate::rabbitmq::definitions::Identity;
+use crate::rabbitmq::recreation::{HOLDING_PREFIX, LIMIT_POLICY_PREFIX};
 use crate::rabbitmq::shovels;
 
 /// The name prefixes that plugins use for per-connection queues and exchanges.
@@ -150,7 +151,10 @@ impl<'a> Protected<'a> {
             "users" => self.users.contains(name),
             "permissions" | "topic_permissions" => self.users.contains(text_field(entry, "user")),
             "global_parameters" => name == "imported_definition_hash_value",
-            "parameters" => name.starts_with(shovels::PREFIX),
+            "parameters" => {
+                [shovels::PREFIX, LIMIT_POLICY_PREFIX].iter().any(|it| name.starts_with(it))
+            }
+            "queues" if name.starts_with(HOLDING_PREFIX) => true,
             "exchanges" | "queues" => is_built_in(name) || belongs_to_connection(entry),
             "bindings" => self.contains_binding(entry),
             _ => false,

@@ -317,6 +317,10 @@ impl Plan {
         self.steps.iter().any(|step| self.stops_broker_in(step))
     }
 
+    fn disconnects_clients(&self) -> bool {
+        self.stops_running_broker() || self.steps.iter().any(|step| step.closes_connections)
+    }
+
     fn stops_broker_in(&self, step: &Step) -> bool {
         let ops = step.ops(&self.target, &self.names);
         ops.iter().any(|op| self.running_pods.iter().any(|(pod, _)| op.stops(pod)))

@@ -8,11 +8,11 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::{Action, Impact, LocalChange, Plan};
-use crate::system::clock::Stopwatch;
-use crate::system::parallel;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
+use crate::system::clock::Stopwatch;
+use crate::system::parallel;
 use crate::text::Text;
 use crate::ui::output;
 use crate::ui::page::Page;

@@ -73,7 +73,7 @@ pub(crate) struct ReportDocument<'a> {
     absent: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     comparison: Option<DataCheck<'a>>,
-    /// Only present if brokers with connected clients were restarted.
+    /// Only present if clients were disconnected, as by a broker's restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     applications: Option<&'a Reconnections>,
     /// What the command prints on success, such as which applications to restart.

@@ -21,6 +21,7 @@ use crate::helm::privileges::Privilege;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::journal::Journal;
+use crate::rabbitmq::queues::QueueName;
 use crate::text::Text;
 use crate::ui::page::Page;
 
@@ -60,6 +61,10 @@ pub struct Step {
     pub(crate) needs_release_name: Option<&'static str>,
     /// The step stops one broker at a time, and looks at its queues again right before.
     pub(crate) is_paced: bool,
+    /// The step disconnects clients without stopping a broker, so they get a roll call.
+    pub(crate) closes_connections: bool,
+    /// The queues that the step moves to another broker, each with that broker's pod.
+    pub(crate) carries: Vec<(QueueName, String)>,
     /// The rest of the step is skipped once the run has stopped waiting for one of these pods.
     pub(crate) needed_pods: Vec<String>,
     /// If set, this is only a placeholder.
@@ -93,6 +98,8 @@ impl Step {
             diff: None,
             needs_release_name: None,
             is_paced: false,
+            closes_connections: false,
+            carries: Vec::new(),
             needed_pods: Vec::new(),
             deferred: None,
         }

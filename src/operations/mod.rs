@@ -13,6 +13,7 @@
 //! - `backup`: creates and verifies backups, and moves volumes
 //! - `profile_file`: writes the profile
 //! - `credentials`: stores, adopts and rotates secrets
+//! - `recreation`: recreates queues with their messages
 //! - `definitions`: saves, imports and prunes definitions
 //! - `expose`: manages the Service for external clients
 //! - `rollback`: reverses an unfinished rollout
@@ -33,6 +34,7 @@ pub(crate) mod pending_release;
 pub mod profile_file;
 pub(crate) mod raw_objects;
 pub mod recovery;
+pub(crate) mod recreation;
 pub mod reinstall;
 pub mod restore;
 pub(crate) mod rollback;

@@ -92,6 +92,7 @@ functions! {
         ReadEvidence = "mqctl_cluster:evidence",
         AwaitSafeToStop = "mqctl_cluster:await_safe_to_stop",
         RequireForgotten = "mqctl_cluster:require_forgotten",
+        InspectRecreation = "mqctl_recreation_check:inspect",
     }
     RepeatableChange {
         ChangePassword = "mqctl_credentials:change_password",
@@ -129,6 +130,7 @@ functions! {
         SettleKhepriMigration = "mqctl_khepri_migration:settle",
         KeepRetainedMessages = "mqctl_retained:keep",
         LoadMnesia = "mqctl_khepri_migration:load_mnesia",
+        RecreateQueues = "mqctl_recreation:advance",
     }
     UnrepeatableChange {
         CloseConnections = "mqctl_connections:close",

@@ -9,7 +9,8 @@ use serde_json::{Map, Value, json};
 use super::broker::{self, Call, Function};
 use super::connections::ClientFilter;
 use super::known_failure::KnownFailure;
-use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
 use crate::system::process::{CommandOutput, StdinPart, StdinSource};
 use crate::text::Command;
 
@@ -64,6 +65,9 @@ pub(crate) fn exported_json(reply: &CommandOutput) -> Result<&str, Failure> {
         }
         Some(KnownFailure::MemoryLimit) => failure
             .hint("first raise the brokers' memory limit, in an upgrade that changes nothing else"),
+        Some(KnownFailure::Recreating) => Failure { kind: ErrorKind::Mismatch, ..failure }
+            .code(ErrorCode::Unfinished)
+            .hint("`mqctl status` shows how to finish or abandon that"),
         _ => failure,
     })
 }
@@ -78,6 +82,18 @@ pub fn import(
 ) -> Call {
     let input = json!({"administrator": administrator, "keepsPasswords": keeps_passwords});
     with_definitions(Function::ImportDefinitions.with(input), definitions)
+}
+
+/// How many brokers RabbitMQ was waiting for, if it skipped the queues and bindings of an
+/// [`import`].
+pub(crate) fn awaited_brokers(reply: &CommandOutput) -> Option<u32> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Imported {
+        expected_brokers: Option<u32>,
+    }
+
+    broker::read::<Imported>(reply).ok()?.expected_brokers
 }
 
 /// The entry that makes an import fail.

@@ -17,6 +17,8 @@ pub(crate) enum KnownFailure {
     MemoryLimit,
     /// RabbitMQ 3.10 can't export some runtime parameters.
     UnexportableParameter,
+    /// The definitions can't be read or changed until a recreation of queues has ended.
+    Recreating,
 }
 
 impl KnownFailure {
@@ -31,6 +33,7 @@ impl KnownFailure {
             Self::NotRunning => "the broker is not running",
             Self::MemoryLimit => "Mi of memory",
             Self::UnexportableParameter => "fails on parameters",
+            Self::Recreating => "still being recreated",
         }
     }
 }
@@ -46,6 +49,7 @@ mod tests {
                 KnownFailure::MissingFunction | KnownFailure::UnknownLayout => {
                     include_str!("erlang/mqctl_errors.erl")
                 }
+                KnownFailure::Recreating => include_str!("erlang/mqctl_recreation_record.erl"),
                 KnownFailure::MemoryLimit => include_str!("erlang/mqctl_limits.erl"),
                 KnownFailure::NotRunning | KnownFailure::UnexportableParameter => {
                     include_str!("erlang/mqctl_definitions.erl")

@@ -39,6 +39,7 @@ pub(crate) mod protocols;
 pub mod queue_repair;
 pub mod queue_report;
 pub mod queues;
+pub mod recreation;
 pub mod service_level;
 pub mod serving;
 pub mod settings;

@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::queues::QueueName;
+use super::recreation::Unfinished;
 use crate::text::printable::one_line;
 
 /// Only a broker that has booted reports this.
@@ -23,6 +24,8 @@ pub struct Serving {
     pub vhosts: usize,
     /// Virtual hosts with a connection limit of 0.
     pub closed_vhosts: Vec<String>,
+    /// Queues that are being recreated.
+    pub recreation: Option<Unfinished>,
     /// The broker's Khepri role. Always `Down` on Mnesia.
     pub metadata_store: Option<RaftRole>,
     /// `Down` until the cluster's first stream is declared.

@@ -68,6 +68,8 @@ fn call_function(
         | "mqctl_members:sizes_to_restore" => json!([]),
         "mqctl_origins:list" => json!({"possible": ["invoices", "orders"], "next": []}),
         "mqctl_move:move" => json!({"moved": input["limit"]}),
+        "mqctl_recreation_check:inspect" => inspect_recreation(cluster, input),
+        "mqctl_recreation:advance" => advance_recreation(cluster, input),
         "mqctl_users:write" => json!({"problem": null}),
         "mqctl_backup:count" | "mqctl_users:read" | "mqctl_tls:log_in" => json!({}),
 
@@ -92,6 +94,10 @@ fn call_function(
             ok
         }
 
+        "mqctl_definitions:export" if cluster.has("recreation") => {
+            let refusal = Reply::failure("Error: some queues are still being recreated");
+            return Some(Err(Reply { code: 70, ..refusal }));
+        }
         "mqctl_definitions:export" => definitions(cluster, release),
         "mqctl_definitions:find_refused" => Value::Null,
         "mqctl_definitions:import" => {
@@ -303,6 +309,40 @@ fn contents(cluster: &Cluster, release: &str) -> Value {
         "names": names, "counts": counts,
     });
     json!({"brokers": brokers, "vhosts": ["/"], "groups": [group], "activity": []})
+}
+
+/// Any queue can be recreated, unless `obstacles` lists it. `recreation` is an unfinished one.
+fn inspect_recreation(cluster: &Cluster, input: &Value) -> Value {
+    let requests = input["queues"].as_array().unwrap();
+    let describe = |request: &Value| {
+        let kind = request["change"]["type"].as_str().unwrap_or("classic");
+        json!({
+            "queue": request["queue"], "messages": 12, "newType": kind,
+            "changesPriorities": false, "getsDeliveryLimit": kind == "quorum",
+        })
+    };
+
+    let mut obstacles = cluster.json("obstacles").unwrap_or_else(|| json!([]));
+    let is_requested = |queue: &Value| requests.iter().any(|request| request["queue"] == *queue);
+    obstacles.as_array_mut().unwrap().retain(|obstacle| is_requested(&obstacle["queue"]));
+    json!({
+        "unfinished": cluster.json("recreation"),
+        "queues": requests.iter().map(describe).collect::<Vec<_>>(),
+        "obstacles": obstacles,
+        "connections": 2,
+    })
+}
+
+/// Gets it all done in one call. The brokers then export `recreated.json`, if there is one.
+fn advance_recreation(cluster: &Cluster, input: &Value) -> Value {
+    let unfinished = cluster.json("recreation").unwrap_or_else(|| input.clone());
+    cluster.remove("recreation");
+    if let Some(definitions) = cluster.text("recreated.json").filter(|_| input["goal"] == "new") {
+        cluster.write("definitions.json", &definitions);
+    }
+
+    let queues = unfinished["queues"].as_array().unwrap().len();
+    json!({"outcome": "done", "queues": queues, "messages": 12 * queues, "closedMilliseconds": 1200})
 }
 
 /// A migration's new release exports whatever it imported.

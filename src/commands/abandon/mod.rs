@@ -13,6 +13,7 @@ use crate::live::observe::permissions::{ABANDON_PERMISSIONS, LEASE_PERMISSIONS, 
 use crate::live::observe::{StateQuery, require_permissions_in, require_readable_journal};
 use crate::live::state::helm_records;
 use crate::live::{self, Live, discovery};
+use crate::operations::recreation::unfinished;
 use crate::operations::{backup, chart_switch, credentials, migration, recovery, restore};
 use crate::profile::Release;
 use crate::rabbitmq::{self, BrokerStatus};
@@ -24,8 +25,8 @@ mod planner;
 ///
 /// Use this when a command failed or was killed and you don't want to finish it. As needed, mqctl
 /// starts the brokers it stopped, restores a deleted StatefulSet, reverses a rollout, reverts a
-/// password or Erlang cookie change, undoes a restore, or ends a migration. It tells you if you
-/// need to run anything afterward.
+/// password or Erlang cookie change, undoes a restore, restores queues that were being recreated,
+/// or ends a migration. It tells you if you need to run anything afterward.
 ///
 /// This also breaks the lock of a hung mqctl process and replaces a damaged journal. A killed
 /// process's lock clears on its own: immediately on the same machine, or after 45 seconds
@@ -55,6 +56,20 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
     if is_locked && live.operation().is_some() {
         let plan = planner::stop_holder(&live, context.now());
         if context.globals.dry_run {
+            return context.run_plan(&plan);
+        }
+
+        let exit_code = context.run_plan(PlanRun::from(&plan).secondary())?;
+        if !exit_code.is_done() {
+            return Ok(exit_code);
+        }
+        live = observe(context, &release)?;
+    }
+
+    // Clients may be locked out, and the queues have to be whole before any broker is touched.
+    if let Some(left) = unfinished::fetch(context, &live)? {
+        let plan = planner::restore_queues(&live, &left);
+        if live.operation().is_none() || context.globals.dry_run {
             return context.run_plan(&plan);
         }
 

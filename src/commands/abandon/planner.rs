@@ -12,9 +12,11 @@ use crate::live::refusals::refusal;
 use crate::live::state::Baseline;
 use crate::operations::brokers::{start, statefulset, stuck_pods};
 use crate::operations::lifecycle::stop;
+use crate::operations::recreation::unfinished;
 use crate::operations::{pending_release, rollback};
 use crate::profile::Release;
 use crate::rabbitmq::membership::{self, Placement};
+use crate::rabbitmq::recreation::Unfinished;
 use crate::rabbitmq::{BrokerStatus, pod_of};
 use crate::text::{Text, mqctl, text};
 
@@ -32,6 +34,18 @@ pub(super) fn stop_holder(live: &Live, now: jiff::Timestamp) -> Plan {
     Plan {
         summary: "Remove the lock, then undo the operation in a second plan".to_owned(),
         lease: Some(request),
+        ..Plan::new("abandon", live.release(), live, steps)
+    }
+}
+
+/// Plans to give the queues of an interrupted recreation their old shapes back.
+pub(super) fn restore_queues(live: &Live, left: &Unfinished) -> Plan {
+    let mut steps = Vec::from_iter(remove_lock(live));
+    steps.push(unfinished::reverse(live, left));
+    Plan {
+        summary: "Undo the recreation of queues".to_owned(),
+        next_steps: vec![text!["Next: ", mqctl!["status", live.release().profile.name]]],
+        lease: Some(LeaseRequest { unfinished: None, ..take_over(live) }),
         ..Plan::new("abandon", live.release(), live, steps)
     }
 }

@@ -14,8 +14,9 @@ use crate::definitions::{
     CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile,
 };
 use crate::engine::{Plan, PlanRun, lease};
+use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::error::{ErrorKind, Failure};
+use crate::error::{ErrorKind, Failure, error_code_of};
 use crate::kube::target::Target;
 use crate::live::observe::permissions::IMPORT_PERMISSIONS;
 use crate::live::observe::{StateQuery, require_permissions};
@@ -25,6 +26,8 @@ use crate::live::{Live, discovery};
 use crate::operations::definitions::import;
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::definitions::{backup, compare, kept_passwords, profile_file, tasks};
+use crate::operations::recreation::from_file::{self, Recreation};
+use crate::operations::recreation::unfinished;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, QueueState};
@@ -100,6 +103,10 @@ pub struct ImportArgs {
 ///
 /// Adds and updates definitions like `mqctl upgrade`, but without touching the Helm release.
 /// Nothing is deleted unless you pass --prune.
+///
+/// A queue whose type or arguments differ from the file is recreated with its messages and
+/// bindings. Clients are kept out of its virtual host meanwhile, so that needs the release name.
+/// If anything is left different, the exit code is 3.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl definitions sync prodmq                       add and update
@@ -254,25 +261,47 @@ fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
 fn import(args: &ImportArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     let file = args.path.clone().or_else(|| args.file.clone()).unwrap_or_default();
-    run_import(context, || prepare_import(context, &release, file.clone(), OnSurplus::Ignore))
+    run_import(context, || prepare_import(context, &release, file.clone(), Mode::Import))
 }
 
 fn sync(args: &SyncArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
-    let on_surplus = if args.prune { OnSurplus::Delete } else { OnSurplus::Report };
-    run_import(context, || {
+    let mode = if args.prune { Mode::Prune } else { Mode::Sync };
+    let prepare = || {
         let file = profile_file(&release.profile)?;
-        let (plan, outcome) = prepare_import(context, &release, file, on_surplus)?;
+        let (plan, outcome) = prepare_import(context, &release, file, mode)?;
         Ok((Plan { command: "definitions sync", ..plan }, outcome))
-    })
+    };
+
+    // The brokers don't export their definitions in the middle of recreating queues.
+    let error = match run_import(context, prepare) {
+        Err(error) if error_code_of(&error) == Some(ErrorCode::Unfinished) => error,
+        result => return result,
+    };
+    let live = lease::observe_when_free(context, &StateQuery::new(&release, &IMPORT_PERMISSIONS))?;
+    let Some(left) = unfinished::fetch(context, &live)? else { return Err(error) };
+
+    let plan = Plan {
+        summary: "Finish recreating queues, then apply the file in a second plan".to_owned(),
+        ..Plan::new("definitions sync", &release, &live, vec![unfinished::finish(&live, &left)])
+    };
+    if context.globals.dry_run {
+        return context.run_plan(&plan);
+    }
+    match context.run_plan(PlanRun::from(&plan).secondary())? {
+        ExitCode::Success => run_import(context, prepare),
+        exit_code => Ok(exit_code),
+    }
 }
 
-/// What to do about definitions that are on the brokers but not in the file.
+/// How far to go in making the brokers match the file.
 #[derive(Clone, Copy, PartialEq)]
-enum OnSurplus {
-    Ignore,
-    Report,
-    Delete,
+enum Mode {
+    Import,
+    /// Also recreates queues, and lists what isn't in the file.
+    Sync,
+    /// Also deletes that.
+    Prune,
 }
 
 /// `prepare` returns the plan and the exit code to use if every step succeeds.
@@ -291,12 +320,12 @@ fn run_import(
 }
 
 /// Returns the plan and its exit code, which is 3 if the file conflicts with queues or exchanges
-/// that an import can't change.
+/// that the plan leaves as they are.
 fn prepare_import(
     context: &Context,
     release: &Release,
     file: PathBuf,
-    on_surplus: OnSurplus,
+    mode: Mode,
 ) -> Result<(Plan, ExitCode)> {
     let Release { profile, target, .. } = release;
     let other_passwords = kept_passwords::choose(context, target);
@@ -313,15 +342,15 @@ fn prepare_import(
         return Err(failure.into());
     }
     let broker = compare::Broker::exporter(target, &pod, &exported);
-    let diff = compare::compare(context, broker, &checked.content, &exported)?;
+    let mut diff = compare::compare(context, broker, &checked.content, &exported)?;
 
-    let pruning = match on_surplus {
-        OnSurplus::Ignore => Pruning::default(),
-        OnSurplus::Report => {
+    let pruning = match mode {
+        Mode::Import => Pruning::default(),
+        Mode::Sync => {
             report_surplus(&checked.content, &exported, profile);
             Pruning::default()
         }
-        OnSurplus::Delete => {
+        Mode::Prune => {
             let surplus = checked.content.surplus(&exported, profile);
             compare::fetch_pruning(context, broker, surplus, &checked.content, &exported)?
         }
@@ -330,10 +359,19 @@ fn prepare_import(
     drop(exported);
     warn_of_untyped_queues(profile, &state, &checked, &diff);
 
+    let recreation = match mode {
+        Mode::Import => Recreation::default(),
+        Mode::Sync | Mode::Prune => {
+            from_file::plan(context, &state, &pod, &checked.definitions, &mut diff)?
+        }
+    };
+
     let outcome =
         if diff.conflicts().is_empty() { ExitCode::Success } else { ExitCode::PartialFailure };
     let backup = backup::file(context, target)?;
-    Ok((import::plan(&state, &pod, backup, checked, diff, pruning)?, outcome))
+    let mut plan = import::plan(&state, &pod, backup, checked, diff, pruning, recreation.step)?;
+    plan.warnings.extend(recreation.warnings);
+    Ok((plan, outcome))
 }
 
 fn report_surplus(file: &Definitions, exported: &DefinitionsDocument, profile: &Profile) {

@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
 use crate::live::discovery;
+use crate::operations::definitions::conflicts;
 use crate::operations::definitions::kept_passwords;
 use crate::operations::deploy::request::Mode;
 use crate::text::{Command, mqctl};
@@ -89,8 +90,9 @@ pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
         }
     }
 
-    let keeps_passwords = plan.steps.iter().any(|step| step.is(kept_passwords::STEP));
-    if args.detailed_exitcode && (plan.changes() || keeps_passwords) {
+    let leaves_difference =
+        plan.steps.iter().any(|step| step.is(kept_passwords::STEP) || step.is(conflicts::STEP));
+    if args.detailed_exitcode && (plan.changes() || leaves_difference) {
         return Ok(ExitCode::ChangesFound);
     }
     Ok(ExitCode::Success)

@@ -249,7 +249,9 @@ pub(crate) fn unused_database(target: &Target, pod: &str, data: &OtherData) -> F
 /// Source: RabbitMQ documentation, Virtual Hosts, "Limits".
 pub(crate) fn closed_vhosts(target: &Target, pod: &str, serving: &Serving) -> Option<Finding> {
     let closed = &serving.closed_vhosts;
-    if closed.is_empty() {
+
+    // Lifting mqctl's own limit would let clients publish to a queue that isn't there.
+    if closed.is_empty() || serving.recreation.as_ref().is_some_and(|it| it.keeps_clients_out) {
         return None;
     }
     let open = |vhost| {

@@ -29,6 +29,7 @@ mod objects;
 pub(super) mod overdue_backup;
 pub mod queue_faults;
 pub(crate) mod queue_summary;
+pub(crate) mod recreation;
 pub(crate) mod silent_nodes;
 pub(crate) mod stop_safety;
 pub(super) mod unanswered;
@@ -94,6 +95,7 @@ impl<'a> Health<'a> {
     /// respond isn't included, since the caller reports it as a failed read.
     pub(crate) fn problems(&self) -> Vec<Finding> {
         let mut problems = Vec::new();
+        problems.extend(recreation::find(self));
         problems.extend(self.unfinished_operations());
         problems.extend(self.lost_nodes());
         problems.extend(self.partition());

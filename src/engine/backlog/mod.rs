@@ -14,6 +14,7 @@ use crate::profile::Profile;
 use crate::profile::exemptions::ExpendableQueues;
 use crate::rabbitmq::backlog::Backlog;
 use crate::rabbitmq::broker::Answer;
+use crate::rabbitmq::queues::QueueName;
 use crate::text::{Text, text};
 use prediction::{Cause, Outage};
 
@@ -151,6 +152,13 @@ pub(super) fn add_to(plan: &mut Plan, mut prediction: Prediction) {
     // Nothing saves the messages in a queue that the plan deletes, and its step says so.
     let announced: Vec<&Loss> = plan.steps.iter().flat_map(|step| &step.losses).collect();
     prediction.risks.retain(|risk| !announced.contains(&&Loss::Queue(risk.queue.clone())));
+
+    // A queue that moves first is only at risk if its new broker stops too.
+    let is_stopped = |pod: &str| plan.ops().any(|op| op.stops(pod));
+    let carried = plan.steps.iter().flat_map(|step| &step.carries);
+    let is_safe =
+        |queue: &QueueName| carried.clone().any(|(it, pod)| it == queue && !is_stopped(pod));
+    prediction.risks.retain(|risk| !is_safe(&risk.queue));
 
     let losses = prediction.losses_to_accept();
     let ready = ready_pods(plan);

@@ -100,7 +100,7 @@ impl<'a> DataBaseline<'a> {
         let mut baseline = Self { context, plan, announced, before, earlier, pods, shuts_down };
 
         // It takes a second sample to learn the consumers' pace, and a broker may stop right away.
-        if plan.stops_running_broker()
+        if plan.disconnects_clients()
             && baseline.queues().any(|it| it.has_consumers && it.messages > Some(0))
         {
             clock::interruptible_sleep(PAUSE, &|| context.interrupted());

@@ -53,7 +53,7 @@ impl RollCall {
         plan: &Plan,
         saved: Option<SavedClients>,
     ) -> Option<Self> {
-        let (applications, gap) = if plan.stops_running_broker() {
+        let (applications, gap) = if plan.disconnects_clients() {
             ask_running(context, plan)
         } else {
             (Applications::default(), None)
@@ -92,7 +92,7 @@ impl RollCall {
     }
 
     pub(crate) fn record_step(&mut self, plan: &Plan, step: &Step) {
-        self.is_due |= plan.stops_broker_in(step);
+        self.is_due |= step.closes_connections || plan.stops_broker_in(step);
     }
 
     /// The check at the end of a plan. Returns `None` if there is no broker left to reconnect to.

@@ -70,6 +70,7 @@ pub(crate) fn weak_passwords(lines: &[String]) -> Caveat {
 }
 
 /// Plans `definitions import` and `definitions sync`. The plan is empty if nothing would change.
+/// `recreation` resolves conflicts that are no longer in `diff`.
 ///
 /// # Errors
 /// The file is invalid.
@@ -80,6 +81,7 @@ pub(crate) fn plan(
     checked: CheckedDefinitions,
     diff: DefinitionsDiff,
     pruning: Pruning,
+    recreation: Option<Step>,
 ) -> Result<Plan, Failure> {
     let release = state.release();
     let target = &release.target;
@@ -112,9 +114,12 @@ pub(crate) fn plan(
             let warning = "some brokers aren't ready, so new quorum queues may get fewer members";
             warnings.push(warning.into());
         }
-    } else {
-        steps.extend(pruning.backup);
+    } else if prunes || recreation.is_some() {
+        steps.push(backup::backup_step(target, pod, backup));
     }
+
+    // The import comes first, because its policies decide what the new queues can hold.
+    steps.extend(recreation);
     steps.extend(pruning.deletion);
     steps.extend(kept_passwords::step(kept));
     warnings.extend(pruning.warnings);

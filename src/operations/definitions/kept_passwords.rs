@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use super::backup;
+use super::{backup, conflicts};
 use crate::context::Context;
 use crate::definitions::{DefinitionsDiff, DefinitionsFile, OtherPasswords};
 use crate::engine::execution::Execution;
@@ -38,11 +38,13 @@ pub(crate) fn step(users: Vec<String>) -> Option<Step> {
     }))
 }
 
-/// Looks for them after an import that couldn't be compared in advance.
+/// Looks for them, and for conflicts, after an import that couldn't be compared in advance.
 pub(crate) fn find_afterward(file: DefinitionsFile, pod: String) -> Action {
     Action::call(move |run| -> Result<()> {
         let exported = backup::fetch(run.context, &run.plan.target, &pod)?;
-        report(run, &DefinitionsDiff::for_restore(&file.read()?, &exported).kept_passwords);
+        let diff = DefinitionsDiff::for_restore(&file.read()?, &exported);
+        report(run, &diff.kept_passwords);
+        conflicts::report(run, diff.conflicts);
         Ok(())
     })
 }

@@ -11,6 +11,7 @@ use crate::text::{Text, mqctl};
 pub(crate) mod backup;
 pub(crate) mod backup_dir;
 pub(crate) mod compare;
+pub(crate) mod conflicts;
 pub(crate) mod export_first;
 pub(crate) mod import;
 pub(crate) mod kept_passwords;

@@ -20,7 +20,8 @@ use crate::kube::target::Target;
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::{self, queues};
 use crate::system::clock::interruptible_sleep;
-use crate::text::plurals::named;
+use crate::text::mqctl;
+use crate::text::plurals::{count, named};
 
 /// The delay before the first retry. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
@@ -40,7 +41,7 @@ impl Task for ImportDefinitions {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        retry_in_plan(run, &mut || import(run, &self.op, &self.definitions, &self.pod))
+        retry_in_plan(run, &mut || import(run, &self.op, &self.definitions, &self.pod).map(drop))
     }
 }
 
@@ -82,8 +83,12 @@ pub(super) fn verify_deleted(entries: Vec<Identity>, pod: String) -> Action {
 }
 
 /// Runs the import once. If RabbitMQ rejects an entry, the error says which one.
-fn import(run: &Execution<'_>, op: &Op, file: &DefinitionsFile, pod: &str) -> Result<()> {
-    let Err(error) = run.require(op.command()) else { return Ok(()) };
+/// Returns the number of brokers that RabbitMQ expects, if it skipped queues for lack of them.
+fn import(run: &Execution<'_>, op: &Op, file: &DefinitionsFile, pod: &str) -> Result<Option<u32>> {
+    let error = match run.require(op.command()) {
+        Ok(reply) => return Ok(rabbitmq::definitions::awaited_brokers(&reply)),
+        Err(error) => error,
+    };
     if kind_of(&error) != ErrorKind::Failed {
         return Err(error);
     }
@@ -100,6 +105,8 @@ struct Attempt {
     /// The number of entries that were left to import.
     remaining: usize,
     were_all_running: bool,
+    /// RabbitMQ skipped the queues and bindings, because it expects this many brokers.
+    awaited_brokers: Option<u32>,
 }
 
 /// Imports the entries returned by `find_remaining` until none are left, because RabbitMQ silently
@@ -131,6 +138,9 @@ fn import_until_complete(
                 && names.len() >= last.remaining
             {
                 let message = format!("{problem}: {}", named(&names));
+                if let Some(expected) = last.awaited_brokers {
+                    return Err(skipped_import(run, &message, expected).into());
+                }
                 let failure = if last.were_all_running && are_all_running(run, pod)? {
                     Failure::new(ErrorKind::Failed, message)
                 } else {
@@ -141,14 +151,29 @@ fn import_until_complete(
 
             // Check this first, because a broker that starts during the import doesn't take part in
             // it.
-            let attempt =
-                Attempt { remaining: names.len(), were_all_running: are_all_running(run, pod)? };
+            let (remaining, were_all_running) = (names.len(), are_all_running(run, pod)?);
             let only = Some(Arc::new(names.into_iter().collect()));
             let rest = DefinitionsFile { only, ..file.clone() };
-            import(run, &import_op(target, pod, &rest), &rest, pod)?;
-            last_attempt = Some(attempt);
+            let awaited_brokers = import(run, &import_op(target, pod, &rest), &rest, pod)?;
+            last_attempt = Some(Attempt { remaining, were_all_running, awaited_brokers });
         }
     })
+}
+
+fn skipped_import(run: &Execution<'_>, problem: &str, expected: u32) -> Failure {
+    let message = format!(
+        "{problem}; RabbitMQ skips queues and bindings until the cluster has {} \
+         (`cluster_formation.target_cluster_size_hint`)",
+        count(expected, "broker")
+    );
+    if expected as usize <= run.plan.names.pods.len() {
+        return Failure::new(ErrorKind::TimedOut, message)
+            .hint(mqctl!["doctor", run.plan.profile_name()]);
+    }
+
+    let restart = mqctl!["restart", run.plan.profile_name()];
+    Failure::new(ErrorKind::Failed, message)
+        .hint(restart.comment("makes the brokers read that setting again"))
 }
 
 /// Whether all brokers are serving clients. The cluster status isn't enough, because on Mnesia it

@@ -23,6 +23,8 @@ pub(crate) struct Phases {
     pub(crate) create_secret: Option<Step>,
     /// Tries the new pod on a trial broker. The engine runs it before anything else.
     pub(crate) trial: Vec<Step>,
+    /// Finishes moving queues. The definitions can't be read until then.
+    pub(crate) resume: Option<Step>,
     /// Saves the definitions to this machine.
     pub(crate) backup: Option<Step>,
     /// Everything that Helm depends on: credentials, the certificate, brokers that have to stop.
@@ -44,6 +46,7 @@ impl Phases {
         self.create_secret
             .iter()
             .chain(&self.trial)
+            .chain(&self.resume)
             .chain(&self.backup)
             .chain(&self.prepare)
             .chain(&self.helm)

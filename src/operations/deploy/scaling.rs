@@ -3,6 +3,7 @@
 use anyhow::Result;
 
 use super::request::ChangeRequest;
+use super::steps::carry::Carrying;
 use super::steps::scale::{self, ScaleInput};
 use crate::context::Context;
 use crate::live::queues::fetch_queues;
@@ -22,15 +23,19 @@ pub(super) fn fetch_checked<'a>(
     let state = request.state;
 
     let queues = fetch_queues(context, release, state.ready().next())?;
-    let inventory = if request.removes_brokers() {
-        let query = inventory::query(&release.target, &release.names.pods[0]);
-        inventory::read(&context.tools.run(&query)?)
-    } else {
-        None
-    };
     let backup = backup::file(context, &release.target)?;
-
-    let input = ScaleInput { release, live, state, queues, inventory, backup };
+    let carrying = Carrying::default();
+    let mut input = ScaleInput { release, live, state, queues, inventory: None, carrying, backup };
     scale::check(request, &input)?;
+
+    if input.removes_brokers()
+        && let Ok(cluster) = &input.queues
+    {
+        input.carrying = Carrying::fetch(context, state, cluster, &release.names.pods)?;
+    }
+    if input.loses_queues() {
+        let query = inventory::query(&release.target, &release.names.pods[0]);
+        input.inventory = inventory::read(&context.tools.run(&query)?);
+    }
     Ok(Some(input))
 }

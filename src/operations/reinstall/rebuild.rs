@@ -46,6 +46,7 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     let Phases {
         create_secret,
         trial: _,
+        resume: _,
         backup,
         prepare,
         helm,

@@ -65,6 +65,7 @@ impl RestorePlanner<'_> {
         let Phases {
             create_secret,
             trial: _,
+            resume: _,
             backup,
             prepare,
             helm,

@@ -206,7 +206,7 @@ member_dirs(Broker) ->
 arm_watchdog(#{<<"id">> := Id, <<"seconds">> := Seconds, <<"holds">> := Holds}) ->
     Start = {start, fun() -> start(#{<<"seconds">> => 3}) end},
     Release = {release, fun() -> mqctl_holds:release(Holds) end},
-    mqctl_watchdog:arm(Id, Seconds, [Start | [ Release || Holds =/= null ]]).
+    mqctl_watchdog:arm(backup, Id, Seconds, [Start | [ Release || Holds =/= null ]]).
 
 
 %% Closes the client ports and all client connections until `start` is called.
@@ -248,7 +248,7 @@ start(#{<<"seconds">> := Seconds}) ->
     IsDisconnected = mqctl_health:closed_ports() =/= [] andalso
         not rabbit_maintenance:is_being_drained_local_read(node()),
     IsDisconnected andalso rabbit_maintenance:resume_all_client_listeners(),
-    mqctl_watchdog:done(start).
+    mqctl_watchdog:done(backup, start, [node()]).
 
 
 %% Fails unless `size` brokers are running and everything with a majority among them has a leader.

@@ -2,7 +2,7 @@
 %% slower.
 -module(mqctl_columns).
 
--export([match/2, filter/4, lookup/3, integers/2, once_per_key/3]).
+-export([match/2, filter/4, lookup/3, integers/2, once_per_key/3, group/1]).
 
 
 %% Like a list comprehension, but written as one clause of an ETS match specification.
@@ -42,3 +42,9 @@ integers(Keys, Pairs) ->
 once_per_key(Fun, Keys, Values) ->
     Examples = maps:from_list(lists:zip(Keys, Values)),
     lookup(Keys, maps:map(fun(_Key, Value) -> Fun(Value) end, Examples), null).
+
+
+%% The distinct values of each key.
+-spec group([{Key, Value}]) -> #{Key => [Value]}.
+group(Pairs) ->
+    maps:from_list(sofs:to_external(sofs:relation_to_family(sofs:relation(Pairs)))).

@@ -1,7 +1,7 @@
 %% This broker's connections across all protocols, grouped by client address and user.
 -module(mqctl_connections).
 
--export([describe/1, sessions/0, close/1]).
+-export([describe/1, sessions/0, close/1, close_all/2, alive/1]).
 
 
 %% `Events` come from `rabbit_event_consumer` and add connections and channels that have already
@@ -11,10 +11,10 @@ describe(Events) ->
     Open = open(),
     Opened = [ {client_of(Event), pid(Pid)}
                || #{event := <<"connection.created">>, pid := Pid} = Event <- Events ],
-    OpenByClient = group(Open),
-    Refused = group([ {client_of(Event#{user => maps:get(name, Event, <<>>)}), make_ref()}
-                      || #{event := <<"user.authentication.failure">>} = Event <- Events ]),
-    Ended = group(Opened -- Open),
+    OpenByClient = mqctl_columns:group(Open),
+    Refused = mqctl_columns:group([ {client_of(Event#{user => maps:get(name, Event, <<>>)}), make_ref()}
+                                    || #{event := <<"user.authentication.failure">>} = Event <- Events ]),
+    Ended = mqctl_columns:group(Opened -- Open),
 
     Channels = [ {Channel, proplists:get_value(connection, Facts)}
                  || {Channel, Facts} <- mqctl_metrics:all_facts(channel_created) ],
@@ -79,10 +79,6 @@ address(Host) when is_atom(Host) -> <<>>;
 address(Host) -> mqctl_clients:text(Host).
 
 
-group(Pairs) ->
-    maps:from_list(sofs:to_external(sofs:relation_to_family(sofs:relation(Pairs)))).
-
-
 by_id(Pairs) ->
     {Channels, Connections} = lists:unzip(Pairs),
     maps:from_list(lists:zip(mqctl_channels:ids(Channels), mqctl_channels:ids(Connections))).
@@ -107,13 +103,19 @@ about(Pids) ->
 close(#{<<"clients">> := Clients, <<"reason">> := Reason}) ->
     Pids =
         [ Pid
-          || {{Host, User}, ClientPids} <- maps:to_list(group(open())),
+          || {{Host, User}, ClientPids} <- maps:to_list(mqctl_columns:group(open())),
              lists:member(#{<<"address">> => address(Host), <<"user">> => mqctl_clients:text(User)},
                           Clients),
              Pid <- ClientPids ],
+    close_all(Pids, Reason),
+    length(Pids).
 
+
+%% Closes connections on any broker, and waits until they're gone.
+-spec close_all([pid()], binary()) -> ok.
+close_all(Pids, Reason) ->
     %% RabbitMQ closes each protocol differently.
-    Tracked = rabbit_connection_tracking:list_on_node(node()),
+    Tracked = lists:flatmap(fun rabbit_connection_tracking:list_on_node/1, brokers_of(Pids)),
     TrackedPids = mqctl_records:fields(tracked_connection, [pid], Tracked),
     Closers = [ spawn(rabbit_connection_tracking,
                       close_connections,
@@ -124,7 +126,7 @@ close(#{<<"clients">> := Clients, <<"reason">> := Reason}) ->
     %% RabbitMQ would wait 30 seconds for a hung client to respond, and during an alarm it doesn't
     %% read responses at all. `terminate_connection` cuts that wait short. The exit signal is for
     %% other protocols, and causes a crash report.
-    AreClosed = fun() -> [] = lists:filter(fun erlang:is_process_alive/1, Pids), ok end,
+    AreClosed = fun() -> [] = alive(Pids), ok end,
     mqctl_errors:tolerate(fun() -> mqctl_errors:retry(AreClosed, 8) end),
     [ Pid ! terminate_connection || Pid <- Pids ],
     mqctl_errors:tolerate(fun() -> mqctl_errors:retry(AreClosed, 20) end),
@@ -132,4 +134,16 @@ close(#{<<"clients">> := Clients, <<"reason">> := Reason}) ->
 
     mqctl_errors:tolerate(fun() -> mqctl_errors:retry(AreClosed, 40) end) =:= ok orelse
     mqctl_errors:fail("some connections are still open"),
-    length(Pids).
+    ok.
+
+
+-spec alive([pid()]) -> [pid()].
+alive(Pids) ->
+    [ Pid
+      || Broker <- brokers_of(Pids),
+         Local <- [[ Pid || Pid <- Pids, node(Pid) =:= Broker ]],
+         Pid <- erpc:call(Broker, lists, filter, [fun erlang:is_process_alive/1, Local], 5000) ].
+
+
+brokers_of(Pids) ->
+    lists:usort(lists:map(fun erlang:node/1, Pids)).

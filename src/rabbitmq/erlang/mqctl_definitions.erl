@@ -6,7 +6,7 @@
 
 -spec export(map()) -> {json, binary()}.
 export(_Input) ->
-    require_running(),
+    require_settled(),
     Definitions = with_readable_name(all_definitions()),
     Json =
         try
@@ -58,10 +58,11 @@ replacements(Bytes) ->
     length(binary:matches(Bytes, <<16#FFFD/utf8>>)).
 
 
-%% Fails with RabbitMQ's own reason.
--spec import(map()) -> ok.
+%% Fails with RabbitMQ's own reason. `expectedBrokers` is set if RabbitMQ skips all queues and
+%% bindings because it's waiting for that many brokers.
+-spec import(map()) -> map().
 import(#{<<"definitions">> := Definitions, <<"administrator">> := Administrator} = Input) ->
-    require_running(),
+    require_settled(),
     New = [ Name
             || #{<<"name">> := Name} <- maps:get(<<"vhosts">>, Definitions, []),
                not rabbit_vhost:exists(Name) ],
@@ -70,9 +71,15 @@ import(#{<<"definitions">> := Definitions, <<"administrator">> := Administrator}
     %% A failed import may have created them too, and the next attempt won't see them as new.
     mqctl_users:admit(Administrator, lists:filter(fun rabbit_vhost:exists/1, New)),
     case Result of
-        ok -> ok;
+        ok -> #{expectedBrokers => expected_brokers()};
         {error, Reason} -> mqctl_errors:fail("~ts", [reason_text(Reason)])
     end.
+
+
+expected_brokers() ->
+    Formation = application:get_env(rabbit, cluster_formation, []),
+    Expected = proplists:get_value(target_cluster_size_hint, Formation, 1),
+    hd([ Expected || Expected > length(mqctl_versions:members()) ] ++ [null]).
 
 
 %% RabbitMQ clears the password of an existing user that is imported without one. So a user that
@@ -121,7 +128,7 @@ reason_text(Reason) ->
 -spec find_refused(map()) ->
           #{kind := binary(), position := non_neg_integer(), reason := binary()} | null.
 find_refused(#{<<"definitions">> := Definitions}) ->
-    require_running(),
+    require_settled(),
     Kinds = [<<"vhosts">>,
              <<"users">>,
              <<"permissions">>,
@@ -167,7 +174,7 @@ first_refused(Import, Entries, First) ->
 %% which means that the user confirmed it.
 -spec delete(map()) -> ok.
 delete(#{<<"entries">> := Entries}) ->
-    require_running(),
+    require_settled(),
     Clients = mqctl_clients:list(#{}),
     [ refuse(Entry)
       || #{<<"inUse">> := false, <<"clients">> := #{} = Filter} = Entry <- Entries,
@@ -263,5 +270,6 @@ as_in_json(Table) ->
     rabbit_json:decode(iolist_to_binary(rabbit_json:encode(rabbit_misc:amqp_table(Table)))).
 
 
-require_running() ->
-    rabbit:is_running() orelse mqctl_errors:fail("the broker is not running").
+require_settled() ->
+    rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
+    mqctl_recreation_record:require_none().

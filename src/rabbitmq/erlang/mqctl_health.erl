@@ -20,6 +20,7 @@ serving() ->
       closedPorts => mqctl_errors:optional(closedPorts, fun() -> closed_ports() end, []),
       loopbackPorts => mqctl_errors:optional(loopbackPorts, fun() -> loopback_ports() end, []),
       vhosts => length(rabbit_vhost:list_names()),
+      recreation => mqctl_errors:or_null(fun() -> mqctl_recreation_record:describe() end),
       closedVhosts => mqctl_errors:optional(closedVhosts, fun() -> closed_vhosts() end, []),
       metadataStore => raft_role(rabbitmq_metadata),
       streamCoordinator => raft_role(rabbit_stream_coordinator),

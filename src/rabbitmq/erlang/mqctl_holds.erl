@@ -97,7 +97,7 @@ release(#{<<"vhosts">> := Vhosts, <<"brokers">> := NewestFirst}) ->
     Order = maps:from_list([ {mqctl_text:to_bytes(Name), Stages}
                              || #{<<"name">> := Name, <<"stages">> := Stages} <- Vhosts ]),
     [ release(Vhost, maps:get(Vhost, Order, []), Brokers) || Vhost <- held() ],
-    mqctl_watchdog:done(release).
+    mqctl_watchdog:done(backup, release, [node()]).
 
 
 release(Vhost, Stages, Brokers) ->

@@ -343,10 +343,25 @@ leave(#{<<"peer">> := PeerName, <<"lost">> := Lost}) ->
             rabbit:is_running() andalso refuse_for(rabbit_amqqueue:list()),
             ok = rabbit:stop()
     end,
+    lower_expected_size(mqctl_versions:members_known_to(Peer)),
     set_data_aside().
 
 
-leave_cluster(Peer, Lost) ->
+%% A broker only reads this setting when it boots, and skips the queues and bindings of every import
+%% while the cluster is smaller.
+lower_expected_size(Brokers) ->
+    [ ask(Broker,
+          application,
+          set_env,
+          [rabbit, cluster_formation, lists:keyreplace(Key, 1, Formation, {Key, length(Brokers)})])
+      || Broker <- Brokers,
+         Formation <- [ask(Broker, application, get_env, [rabbit, cluster_formation, []])],
+         {target_cluster_size_hint = Key, Expected} <- Formation,
+         Expected > length(Brokers) ].
+
+
+leave_cluster(Peer, Announced) ->
+    Lost = Announced ++ empty_subscriptions(),
     refuse_for(queues_held_here(Peer, Lost)),
     leave_stream_coordinator(Peer),
     ok = rabbit:stop(),
@@ -359,6 +374,18 @@ leave_cluster(Peer, Lost) ->
     Result = mqctl_errors:tolerate(fun() -> mqctl_versions:forget(node(), Peer) end),
     is_member_for(Peer) andalso
     mqctl_errors:fail("the cluster did not forget the broker: ~ts", [mqctl_errors:cause(Result)]).
+
+
+%% Clients declare these queues whenever they connect, so no plan can list them all.
+empty_subscriptions() ->
+    [ mqctl_queues:names(Queue)
+      || rabbit:is_running(),
+         Queue <- mqctl_queues:shared(),
+         amqqueue:is_auto_delete(Queue),
+         amqqueue:qnode(Queue) =:= node(),
+         #{consumers := Consumers} = Counts <- [mqctl_queues:counts(Queue)],
+         Consumers > 0,
+         mqctl_queues:total(Counts) =:= 0 ].
 
 
 is_member_for(Peer) ->

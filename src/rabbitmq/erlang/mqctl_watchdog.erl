@@ -1,28 +1,40 @@
-%% A process that puts a broker back in service if mqctl disappears in the middle of a backup.
+%% A process that puts a broker back in service if mqctl disappears in the middle of a backup, or
+%% while it recreates queues.
 %%
 %% It relies on regular renewals rather than on an open connection, because a connection breaks in
 %% a short outage, yet can look healthy for hours after a laptop has left the network.
 -module(mqctl_watchdog).
 
--export([arm/3, renew/1, done/1, lock/0]).
+-export([arm/4, renew/1, done/3, lock/0]).
+
+%% Each kind of work has its own watchdog.
+-type work() :: backup | recreation.
 
 
-%% Keeps the watchdog from acting until the calling process exits. Otherwise it could find a broker
+%% Keeps a backup's watchdog from acting until the calling process exits. Otherwise it could find a broker
 %% running just before a slow `stop` takes effect.
 -spec lock() -> ok.
 lock() ->
-    mqctl_limits:lock(watchdog).
+    mqctl_limits:lock(lock_name(backup)).
 
 
 %% Replaces any earlier watchdog. After `Seconds` without a renewal, the new one carries out the
 %% remaining duties in order. Each duty reports its own success with `done`, whoever runs it.
--spec arm(binary(), number(), [{atom(), fun(() -> term())}]) -> ok.
-arm(Id, Seconds, Duties) ->
-    lock(),
-    [ catch unregister(mqctl_watchdog) andalso
-            exit(Old, kill) || Old <- [whereis(mqctl_watchdog)], is_pid(Old) ],
-    register(mqctl_watchdog, spawn(fun() -> wait(Id, round(Seconds * 1000), Duties) end)),
+-spec arm(work(), binary(), number(), [{atom(), fun(() -> term())}]) -> ok.
+arm(Work, Id, Seconds, Duties) ->
+    mqctl_limits:lock(lock_name(Work)),
+    Name = process_name(Work),
+    [ catch unregister(Name) andalso exit(Old, kill) || Old <- [whereis(Name)], is_pid(Old) ],
+    register(Name, spawn(fun() -> wait(Work, Id, round(Seconds * 1000), Duties) end)),
     ok.
+
+
+lock_name(backup) -> watchdog;
+lock_name(recreation) -> recreation_watchdog.
+
+
+process_name(backup) -> mqctl_watchdog;
+process_name(recreation) -> mqctl_recreation_watchdog.
 
 
 %% Restarts the countdown. `true` proves that this backup's watchdog has never acted.
@@ -37,43 +49,43 @@ renew(#{<<"id">> := Id}) ->
 
 
 %% The watchdog exits with its last duty, so that it can't interfere with a later command.
--spec done(atom()) -> ok.
-done(Duty) ->
-    catch mqctl_watchdog ! {done, Duty},
+-spec done(work(), atom(), [node()]) -> ok.
+done(Work, Duty, Brokers) ->
+    [ {process_name(Work), Broker} ! {done, Duty} || Broker <- Brokers ],
     ok.
 
 
-wait(_Id, _Timeout, []) ->
+wait(_Work, _Id, _Timeout, []) ->
     ok;
-wait(Id, Timeout, Duties) ->
+wait(Work, Id, Timeout, Duties) ->
     receive
         {done, Duty} ->
-            wait(Id, Timeout, lists:keydelete(Duty, 1, Duties));
+            wait(Work, Id, Timeout, lists:keydelete(Duty, 1, Duties));
         {renew, Asked, From, Request} ->
             From ! {Request, Asked =:= Id},
-            wait(Id, Timeout, Duties)
+            wait(Work, Id, Timeout, Duties)
     after
         Timeout ->
             logger:warning(
-              "mqctl stopped responding during backup ~ts; putting the broker back in service",
-              [Id]),
-            take_over(Duties, erlang:monotonic_time(second) + 3600)
+              "mqctl stopped responding during ~s ~ts; putting the broker back in service",
+              [Work, Id]),
+            take_over(Work, Duties, erlang:monotonic_time(second) + 3600)
     end.
 
 
 %% A duty fails until the broker has booted, which may take its peers too. The lock is free between
 %% attempts, in case mqctl comes back.
-take_over([], _Deadline) ->
+take_over(_Work, [], _Deadline) ->
     ok;
-take_over([{_, Run} | _] = Duties, Deadline) ->
+take_over(Work, [{_, Run} | _] = Duties, Deadline) ->
     receive
         {done, Duty} ->
-            take_over(lists:keydelete(Duty, 1, Duties), Deadline);
+            take_over(Work, lists:keydelete(Duty, 1, Duties), Deadline);
         {renew, _Id, From, Request} ->
             From ! {Request, false},
-            take_over(Duties, Deadline)
+            take_over(Work, Duties, Deadline)
     after
         2000 ->
-            mqctl_limits:if_unlocked(watchdog, fun() -> mqctl_errors:attempt(Run) end),
-            erlang:monotonic_time(second) < Deadline andalso take_over(Duties, Deadline)
+            mqctl_limits:if_unlocked(lock_name(Work), fun() -> mqctl_errors:attempt(Run) end),
+            erlang:monotonic_time(second) < Deadline andalso take_over(Work, Duties, Deadline)
     end.

@@ -36,6 +36,7 @@ use crate::operations::brokers::login::log_in_and_prefetch;
 use crate::operations::brokers::rollout::Rollout;
 use crate::operations::brokers::{guards, ordered_start, start, stuck_pods};
 use crate::operations::credentials::{certificate, store};
+use crate::operations::definitions::conflicts;
 use crate::operations::definitions::kept_passwords;
 use crate::operations::profile_file::about;
 use crate::operations::{expose, pending_release};
@@ -159,6 +160,8 @@ fn install(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Result<Deploy
         None => [removal, record, issue, phases.prepare].concat(),
     };
 
+    phases.resume = scaling.as_ref().and_then(ScaleInput::finish_carrying);
+
     // One backup is enough. The scale-down backup wins, because the final output refers to its
     // file. The one before a restart comes last, because it may be skipped.
     let scaling_backup = scaling.as_ref().and_then(ScaleInput::backup_step);
@@ -176,13 +179,19 @@ fn install(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Result<Deploy
         phases.configure.push(certificate::planner::log_in(&release.profile, secret, pods));
     }
     if !phases.is_empty() || change.drift.iter().any(Difference::fails_upgrade) {
-        let mut conflicts = facts.definitions.conflicts.clone();
+        let mut conflicts = conflicts::names(&facts.definitions.conflicts);
         conflicts.extend(kept_passwords::describe(kept_passwords));
         let skipped = Vec::from_iter(facts.binding_problem.clone());
         phases.compare = Some(read_back::step(change, Omissions { skipped, conflicts }));
     }
     if !change.finishes_step_first {
         phases.configure.extend(kept_passwords::step(kept_passwords.clone()));
+        let differing = facts.definitions.conflicts.clone();
+        phases.configure.extend(conflicts::step(
+            differing,
+            &release.profile.name,
+            &release.target.release,
+        ));
     }
 
     let mut outline = Plan { notes: notes::notes(change, runs_helm), ..outline(change, facts) };

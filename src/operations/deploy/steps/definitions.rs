@@ -6,6 +6,7 @@ use super::read_back::Omissions;
 use super::record_profile::record_boot;
 use crate::chart::ResourceNames;
 use crate::context::Context;
+use crate::definitions::conflict::Conflict;
 use crate::definitions::harm::{OnPermissionChange, PermissionChanges};
 use crate::definitions::{
     CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import, OtherPasswords,
@@ -20,7 +21,7 @@ use crate::live::refusals::require_ready_pod;
 use crate::operations::definitions::compare::{Broker, compare, fetch_cut_offs, fetch_pruning};
 use crate::operations::definitions::prune::Pruning;
 use crate::operations::definitions::tasks::{compare_definitions, import_op, verify_definitions};
-use crate::operations::definitions::{backup, kept_passwords, profile_file};
+use crate::operations::definitions::{backup, conflicts, kept_passwords, profile_file};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::request::ChangeRequest;
 use crate::profile::Profile;
@@ -33,7 +34,7 @@ pub(crate) struct PendingDefinitions {
     /// Replaces `import` if no broker could export its definitions.
     pub(crate) late_import: Option<Step>,
     /// Entries that differ in a way that no import can change.
-    pub(crate) conflicts: Vec<String>,
+    pub(crate) conflicts: Vec<Conflict>,
     /// The users whose password differs from the file's, and stays as it is.
     pub(crate) kept_passwords: Vec<String>,
     pub(crate) pruning: Pruning,
@@ -92,10 +93,11 @@ impl PendingDefinitions {
         }
 
         let broker = after_rollout(request, pod, exported.version());
-        let diff = compare(context, broker, &checked.content, &exported)?;
+        let mut diff = compare(context, broker, &checked.content, &exported)?;
         let surplus = if prunes { checked.content.surplus(&exported, profile) } else { Vec::new() };
         let pruning = fetch_pruning(context, broker, surplus, &checked.content, &exported)?;
-        let (warnings, conflicts) = (diff.warnings(), diff.conflicts());
+        let conflicts = take_conflicts(request, &mut diff);
+        let warnings = diff.warnings();
         Ok(Self {
             kept_passwords: diff.kept_passwords.clone(),
             import: checked.import_only(diff)?,
@@ -118,7 +120,7 @@ impl PendingDefinitions {
         let exported = state.ready().next().map(|pod| (pod, backup::fetch(context, target, pod)));
         context.stop_if_interrupted()?;
 
-        let mut kept_passwords = Vec::new();
+        let (mut kept_passwords, mut conflicts) = (Vec::new(), Vec::new());
         let (import, warnings) = match exported {
             Some((pod, Ok(exported))) => {
                 checked.accept_existing(&exported);
@@ -130,6 +132,7 @@ impl PendingDefinitions {
                 let mut diff = DefinitionsDiff::for_restore(&checked.content, &exported);
                 diff.cut_offs.extend(fetch_cut_offs(context, broker, &changes)?);
                 kept_passwords.append(&mut diff.kept_passwords);
+                conflicts = take_conflicts(request, &mut diff);
                 (Import { harm: diff.harm(), ..checked.import()? }, diff.risk_warnings())
             }
             Some((pod, Err(_))) => {
@@ -145,8 +148,13 @@ impl PendingDefinitions {
             }
             None => (checked.unseen().import_into_unknown(Vec::new())?, Vec::new()),
         };
-        Ok(Self { import: Some(import), kept_passwords, warnings, ..Self::default() })
+        Ok(Self { import: Some(import), conflicts, kept_passwords, warnings, ..Self::default() })
     }
+}
+
+/// A restore brings back what was there, so a difference from the file is only worth a warning.
+fn take_conflicts(request: &ChangeRequest<'_>, diff: &mut DefinitionsDiff) -> Vec<Conflict> {
+    if request.opt_ins.brings_back { Vec::new() } else { std::mem::take(&mut diff.conflicts) }
 }
 
 fn after_rollout<'a>(
@@ -242,6 +250,9 @@ impl Task for LateImport {
         drop(exported);
         run.report.output::<Omissions>().conflicts = diff.conflicts();
         kept_passwords::report(run, &diff.kept_passwords);
+        if self.file.other_passwords != OtherPasswords::Restore {
+            conflicts::report(run, diff.conflicts.clone());
+        }
 
         let Some(import) = checked.import_only(diff)? else { return Ok(()) };
         let weak = import.weak_passwords.first().cloned();

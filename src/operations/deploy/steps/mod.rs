@@ -1,6 +1,7 @@
 //! The steps that an install or upgrade may need, one topic per file.
 
 pub(crate) mod adopt_objects;
+pub(super) mod carry;
 pub(super) mod chart_secret;
 pub(crate) mod default_queue_type;
 pub(crate) mod definitions;

@@ -4,6 +4,7 @@
 
 use std::path::PathBuf;
 
+use super::carry::Carrying;
 use super::distribution;
 use crate::diagnosis::forecast::drift::DriftKind;
 use crate::diagnosis::health::queue_faults::{self, QueueFault};
@@ -36,9 +37,11 @@ pub(crate) struct ScaleInput<'a> {
     pub(crate) state: &'a Live,
     /// The first broker's response, or the reason there was none.
     pub(crate) queues: Result<ClusterQueues, String>,
-    /// The message count for each queue. Only fetched when scaling down.
+    /// The message count for each queue. Only fetched if queues will be lost.
     pub(crate) inventory: Option<ClusterInventory>,
-    /// Where to save the definitions if queues will be lost.
+    /// What becomes of the removed brokers' classic queues.
+    pub(crate) carrying: Carrying,
+    /// Where to save the definitions if queues will be moved or lost.
     pub(crate) backup: PathBuf,
 }
 
@@ -191,7 +194,7 @@ fn add_missing_members(release: &Release) -> Step {
 }
 
 impl ScaleInput<'_> {
-    fn removes_brokers(&self) -> bool {
+    pub(crate) fn removes_brokers(&self) -> bool {
         self.live > self.release.profile.replicas
     }
 
@@ -271,11 +274,15 @@ impl ScaleInput<'_> {
         Some(misplaced.count())
     }
 
-    /// Saves the definitions if removing the brokers will lose queues.
+    /// Saves the definitions if removing the brokers will move or lose queues.
     pub(crate) fn backup_step(&self) -> Option<Step> {
         let Release { target, names, .. } = self.release;
-        self.loses_queues()
+        (self.loses_queues() || self.carrying.moves_queues())
             .then(|| backup::backup_step(target, &names.pods[0], self.backup.clone()))
+    }
+
+    pub(crate) fn finish_carrying(&self) -> Option<Step> {
+        self.carrying.finish_step(self.state)
     }
 
     /// The steps that take brokers out of the cluster before Helm removes their pods.
@@ -287,7 +294,9 @@ impl ScaleInput<'_> {
             return Ok(Vec::new());
         }
 
-        let mut steps = vec![place_members(self.release, Verb::MOVE, self.count_misplaced())];
+        // Carrying can still be refused, and then the replicated queues should keep their members.
+        let mut steps = Vec::from_iter(self.carrying.step(self.state));
+        steps.push(place_members(self.release, Verb::MOVE, self.count_misplaced()));
         for (ordinal, pod) in self.leaving() {
             steps.extend(self.forget(&pod));
             steps.push(shutdown::stop_removed(self.state, ordinal)?);
@@ -317,12 +326,14 @@ impl ScaleInput<'_> {
         let peer = brokers.iter().find(|broker| pod_of(broker) == names.pods[0])?;
 
         let object = format!("{pod} from the cluster");
-        let lost = self.classic_queues(pod);
+        let lost = self.lost_queues(pod);
         let step = if lost.is_empty() {
             Step::changes(Verb::REMOVE, object, "stops the broker; no queues will be lost")
         } else {
             let notes = lost.iter().map(|queue| {
-                text![Style::Removed.text(format!("- `{queue}`")), self.messages_in(queue)]
+                let reason = self.carrying.lost.get(&queue.id()).copied().unwrap_or_default();
+                let name = Style::Removed.text(format!("- `{queue}`"));
+                text![name, self.messages_in(queue), format!(": {reason}")]
             });
             Step::destroys(
                 Danger::DeletesData,
@@ -336,14 +347,15 @@ impl ScaleInput<'_> {
         Some(step.run(membership::leave(peer, &lost).op(target, pod)))
     }
 
-    fn classic_queues(&self, pod: &str) -> Vec<&Queue> {
+    fn lost_queues(&self, pod: &str) -> Vec<&Queue> {
         self.all_queues()
-            .filter(|queue| !is_replicated(queue) && includes_pod(&queue.members, pod))
+            .filter(|queue| includes_pod(&queue.members, pod))
+            .filter(|queue| self.carrying.lost.contains_key(&queue.id()))
             .collect()
     }
 
-    fn loses_queues(&self) -> bool {
-        self.leaving().any(|(_, pod)| !self.classic_queues(&pod).is_empty())
+    pub(crate) fn loses_queues(&self) -> bool {
+        self.leaving().any(|(_, pod)| !self.lost_queues(&pod).is_empty())
     }
 
     /// ` (12 messages)`
@@ -357,7 +369,7 @@ impl ScaleInput<'_> {
 
     fn loss_warning(&self, pod: &str) -> Option<Text> {
         let lost: Vec<String> = self
-            .classic_queues(pod)
+            .lost_queues(pod)
             .iter()
             .map(|queue| format!("`{queue}`{}", self.messages_in(queue)))
             .collect();
@@ -367,7 +379,8 @@ impl ScaleInput<'_> {
 
         let lost = named(&lost);
         Some(
-            format!("classic queues cannot be moved, and will be lost with `{pod}`: {lost}").into(),
+            format!("these classic queues cannot be moved, and will be lost with `{pod}`: {lost}")
+                .into(),
         )
     }
 

@@ -83,6 +83,8 @@ fn assess<'a>(
         HostSource::Setting(_) if snapshot.names.pods.contains(&pod_of(&host)) => {
             (node_name(snapshot, broker, lookup)?, false)
         }
+        // After a scale-down, it takes the kubelet a minute to update the list.
+        HostSource::Setting(_) if snapshot.names.is_broker_pod(&pod_of(&host)) => return None,
         HostSource::Setting(key) => {
             // Bitnami's first boot logs nothing, so we can't wait for peer discovery to complain.
             let finds_peers =

@@ -1,0 +1,53 @@
+//! Finishes or reverses a recreation that was interrupted.
+
+use anyhow::Result;
+
+use super::step::vhosts_of;
+use super::task::Recreate;
+use crate::context::Context;
+use crate::engine::{Danger, Loss, Step, Verb};
+use crate::live::Live;
+use crate::rabbitmq::recreation::{self, Goal, Unfinished};
+use crate::text::plurals::{count, named};
+
+/// Asks the first broker that responds. Without one, nothing could be done about it anyway.
+pub(crate) fn fetch(context: &Context, live: &Live) -> Result<Option<Unfinished>> {
+    for pod in live.running() {
+        if let Ok(inspection) = recreation::inspect(&[]).ask(&context.tools, live.target(), pod)? {
+            return Ok(inspection.unfinished);
+        }
+    }
+    Ok(None)
+}
+
+pub(crate) fn finish(live: &Live, unfinished: &Unfinished) -> Step {
+    let object = format!("recreating {}", count(unfinished.queues.len(), "queue"));
+    let step = Step::changes(Verb::FINISH, object, "an earlier run was interrupted");
+    with_task(step, live, unfinished, Goal::New)
+}
+
+pub(crate) fn reverse(live: &Live, unfinished: &Unfinished) -> Step {
+    let object = count(unfinished.queues.len(), "queue");
+    let step = Step::changes(Verb::RESTORE, object, "as before, with the messages and bindings");
+    with_task(step, live, unfinished, Goal::Old)
+}
+
+fn with_task(step: Step, live: &Live, unfinished: &Unfinished, goal: Goal) -> Step {
+    let names: Vec<String> = unfinished.queues.iter().map(ToString::to_string).collect();
+    let vhosts = vhosts_of(&unfinished.queues);
+
+    // The holding queues are only deleted once they're empty.
+    let mut step = step
+        .notes([named(&names)])
+        .loses(unfinished.holding_queues.iter().cloned().map(Loss::Queue))
+        .action(Recreate::new(live, unfinished.origin, Vec::new(), goal));
+    if unfinished.keeps_clients_out {
+        return step.effects([format!("Clients can connect to {vhosts} again afterward")]);
+    }
+
+    step.add_danger(Danger::DisconnectsClients);
+    step.closes_connections = true;
+    step.effects([format!(
+        "Clients are kept out of {vhosts} meanwhile, and lose their temporary queues"
+    )])
+}

@@ -1,0 +1,423 @@
+%% Recreates queues under their own names, with their messages and bindings, while their virtual
+%% hosts are closed to clients.
+%%
+%% All queues go through the same stages. The record says which one they're in, and everything else
+%% is read from the queues, so any call can pick up where another one was cut off.
+%%
+%% - `checking`: nothing has moved.
+%% - `emptying`: messages move to the end of the newest holding queue.
+%% - `swapping`: queues are deleted and declared. Only here can a queue or a binding be missing.
+%% - `filling`: messages move back, from the newest holding queue first.
+%%
+%% The goal is each queue's `new` or `old` shape. With `whole`, any shape will do.
+-module(mqctl_recreation).
+
+-export([advance/1]).
+
+
+%% Works for about ten seconds. Without a record, it starts on the `queues`, which are as for
+%% `mqctl_recreation_check:inspect`. The `outcome` is `working`, `waiting`, `refused` or `done`.
+-spec advance(map()) -> map().
+advance(#{<<"goal">> := GoalName} = Input) ->
+    rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
+    Goal = map_get(GoalName, #{<<"new">> => new, <<"old">> => old, <<"whole">> => whole}),
+    arm_watchdogs(),
+    lock(),
+
+    case mqctl_recreation_record:read() of
+        none -> start(Input);
+        Record when Goal =:= whole -> settle(Record);
+        Record -> work(turn(Record, Goal), Goal)
+    end.
+
+
+%% Every broker gets one, because any of them may restart.
+arm_watchdogs() ->
+    Settle = fun() -> mqctl_queue_client:run(fun(_Client) -> settle_alone() end) end,
+    Arm = fun() -> mqctl_watchdog:arm(recreation, <<"of queues">>, 30, [{settle, Settle}]) end,
+    Arm(),
+    erpc:multicall(peers(), fun() -> mqctl_errors:attempt(Arm) end, 3000).
+
+
+%% Interpreted code only runs on the same version of Erlang.
+peers() ->
+    Versions = erpc:multicall(nodes(), erlang, system_info, [version], 3000),
+    [ Broker
+      || {Broker, Version} <- lists:zip(nodes(), Versions),
+         Version =:= {ok, erlang:system_info(version)} ].
+
+
+settle_alone() ->
+    case try_lock() andalso mqctl_recreation_record:read() of
+        false -> ok;
+        none -> ended(ok);
+        Record -> settle(Record)
+    end.
+
+
+%% Covers the whole cluster, until the calling process exits.
+lock() ->
+    mqctl_limits:safe_point(),
+    try_lock() orelse begin timer:sleep(200), lock() end.
+
+
+try_lock() ->
+    global:set_lock({mqctl_recreation, self()}, [node() | nodes()], 0).
+
+
+start(#{<<"queues">> := Requests} = Input) ->
+    case {mqctl_recreation_check:entries(Requests), stopped_broker()} of
+        {[], _} ->
+            ended(#{outcome => done});
+        {_, [Broker]} ->
+            #{outcome => waiting, cause => stopped, detail => Broker};
+        {Entries, []} ->
+            case mqctl_recreation_check:all_obstacles(Entries) of
+                [] -> begin_work(mqctl_errors:attempt(fun() -> prepare(Entries, Input) end));
+                Obstacles -> ended(#{outcome => refused, obstacles => Obstacles})
+            end
+    end.
+
+
+begin_work({ok, Record}) ->
+    work(Record, new);
+begin_work({failed, Reason}) ->
+    ended(#{outcome => refused, obstacles => [#{cause => declaration, detail => Reason}]}).
+
+
+%% Does all that it can while the clients are still served.
+prepare(Entries, #{<<"command">> := Command, <<"deliveryLimit">> := DeliveryLimit}) ->
+    mqctl_message:require_known(),
+    Changed = [ {{element(2, Name), maps:remove(broker, New)}, {Name, New}}
+                || #{name := Name, old := Old, new := New} <- Entries,
+                   maps:remove(broker, Old) =/= maps:remove(broker, New) ],
+    [ mqctl_shapes:try_out(Name, Shape) || {_, {Name, Shape}} <- lists:ukeysort(1, Changed) ],
+
+    Policies = mqctl_delivery_limit:policies_for(
+                 [ map_get(name, Entry)
+                   || Entry <- Entries, mqctl_recreation_check:needs_delivery_limit(Entry) ]),
+    mqctl_delivery_limit:set(Policies, DeliveryLimit),
+    #{
+      command => Command,
+      goal => new,
+      stage => checking,
+      generation => 1,
+      limits => none,
+      closed_at => null,
+      has_bindings => false,
+      policies => Policies,
+      queues => Entries
+     }.
+
+
+%% A queue that is being filled has the first messages, so they need a holding queue of their own.
+turn(#{goal := Goal} = Record, Goal) ->
+    Record;
+turn(#{stage := filling, generation := Generation} = Record, Goal) ->
+    write(Record#{goal := Goal, stage := emptying, generation := Generation + 1});
+turn(Record, Goal) ->
+    write(Record#{goal := Goal}).
+
+
+%% Puts the messages back in their queues. If that isn't possible, clients are still let in as long
+%% as every queue exists with its bindings.
+settle(Record) ->
+    Outcome = mqctl_errors:attempt(fun() -> work(Record, whole) end),
+    case {Outcome, mqctl_recreation_record:read()} of
+        {{ok, #{outcome := Progress} = Result}, _} when Progress =/= waiting ->
+            Result;
+        {_, #{stage := swapping}} ->
+            mqctl_errors:fail("a queue or its bindings are missing");
+        {_, #{limits := Limits, queues := Entries} = Left} ->
+            Limits =:= none orelse mqctl_vhost_closure:reopen(Limits),
+            write(Left#{limits := none, queues := [ Entry#{messages := null} || Entry <- Entries ]}),
+            ended(#{outcome => done, isUnfinished => true})
+    end.
+
+
+work(#{stage := checking} = Record, Goal) when Goal =/= new ->
+    finish(Record#{queues := []}, old);
+work(Record, Goal) ->
+    Job = #{goal => Goal, deadline => erlang:monotonic_time(second) + 10},
+    try
+        [ wait(stopped, Broker) || Broker <- stopped_broker() ],
+        run_stage(save_bindings(keep_clients_out(Record)), Job)
+    catch
+        throw:{pause, Result} -> Result
+    end.
+
+
+%% Without all brokers, a queue that can't be found may still exist.
+stopped_broker() ->
+    lists:sublist([ Broker
+                    || Broker <- mqctl_versions:members(),
+                       (catch erpc:call(Broker, rabbit, is_running, [], 5000)) =/= true ],
+                  1).
+
+
+keep_clients_out(#{limits := none, queues := Entries} = Record) ->
+    Vhosts = lists:usort([ element(2, map_get(name, Entry)) || Entry <- Entries ]),
+    Limits = mqctl_vhost_closure:limits(Vhosts),
+    keep_clients_out(write(Record#{limits := Limits, closed_at := now_ms(), has_bindings := false}));
+keep_clients_out(#{limits := Limits} = Record) ->
+    mqctl_vhost_closure:close([ Vhost || {Vhost, _} <- Limits ]),
+    Record.
+
+
+%% A queue that a client has deleted stays deleted, unless a holding queue has messages for it.
+save_bindings(#{has_bindings := true} = Record) ->
+    Record;
+save_bindings(#{queues := Entries, generation := Generation, limits := Limits} = Record) ->
+    Queues = index(),
+    Bindings = mqctl_bindings:by_destination([ Vhost || {Vhost, _} <- Limits ]),
+    Saved = [ Entry#{bindings := maps:get(Name, Bindings, [])}
+              || Entry <- Entries,
+                 Name <- [map_get(name, Entry)],
+                 is_map_key(Name, Queues) orelse holding_queues(Name, Generation, Queues) =/= [] ],
+    write(Record#{queues := Saved, has_bindings := true}).
+
+
+run_stage(#{stage := checking, queues := Entries} = Record, Job) ->
+    case mqctl_recreation_check:obstacles(Entries) of
+        [] ->
+            Counted = [ Entry#{messages := total(map_get(name, Entry))} || Entry <- Entries ],
+            run_stage(write(Record#{stage := emptying, queues := Counted}), Job);
+        Obstacles ->
+            finish(Record#{queues := []}, old),
+            #{outcome => refused, obstacles => Obstacles}
+    end;
+run_stage(#{stage := emptying} = Record, #{goal := Goal} = Job) ->
+    empty_all(Record, Job),
+    Next =
+        case Goal of
+            whole -> filling;
+            _ -> swapping
+        end,
+    run_stage(write(Record#{stage := Next}), Job);
+run_stage(#{stage := swapping} = Record, #{goal := whole} = Job) ->
+    swap_all(Record, Job),
+    run_stage(write(Record#{stage := emptying}), Job);
+run_stage(#{stage := swapping} = Record, Job) ->
+    %% A slow login may have ended since the first look, and a broker that crashed may have brought
+    %% back messages that were moved already.
+    keep_clients_out(Record),
+    empty_all(Record, Job),
+    swap_all(Record, Job),
+    run_stage(write(Record#{stage := filling}), Job);
+run_stage(#{stage := filling, queues := Entries, generation := Generation} = Record, Job) ->
+    Queues = index(),
+    [ fill(Entry, Holding, Queues, Job)
+      || Entry <- Entries, Holding <- holding_queues(map_get(name, Entry), Generation, Queues) ],
+    finish(Record, map_get(goal, Job)).
+
+
+%% Once a holding queue has some of the messages, the rest have to follow to keep their order.
+empty_all(#{queues := Entries, generation := Generation}, #{goal := Goal} = Job) ->
+    Queues = index(),
+    Empty = fun(Name, Holding, Entry) ->
+                    is_map_key(Holding, Queues) orelse
+                    mqctl_shapes:declare(Holding, map_get(holding, Entry)),
+                    move_all(Name, Holding, Job)
+            end,
+    [ Empty(Name, Holding, Entry)
+      || Entry <- Entries,
+         Name <- [map_get(name, Entry)],
+         Holding <- [mqctl_recreation_record:holding_name(Name, Generation)],
+         {ok, Queue} <- [maps:find(Name, Queues)],
+         is_map_key(Holding, Queues) orelse not has_shape(Queue, Entry, Goal),
+         total(Name) > 0 ].
+
+
+has_shape(_Queue, _Entry, whole) -> true;
+has_shape(Queue, Entry, Goal) -> mqctl_shapes:fits(Queue, map_get(Goal, Entry)).
+
+
+swap_all(#{queues := Entries, generation := Generation}, #{goal := Goal} = Job) ->
+    Queues = index(),
+    Swap = fun(Entry) -> is_due(Job) orelse swap(Entry, Queues, Generation, Goal) end,
+    in_parallel(Swap, Entries),
+
+    %% This broker may not know yet of a queue on another one.
+    HaveShapes = fun() -> have_shapes(Entries, Goal) andalso ok end,
+    HaveShapes() =:= ok orelse pause_if_due(Job),
+    mqctl_errors:tolerate(fun() -> mqctl_errors:retry(HaveShapes, 20) end) =:= ok orelse
+    mqctl_errors:fail("RabbitMQ did not give a queue the type, arguments or broker that it was declared with"),
+
+    in_parallel(fun(Entry) -> mqctl_bindings:restore(map_get(bindings, Entry)) end, Entries).
+
+
+have_shapes(Entries, Goal) ->
+    Queues = index(),
+    HasShape = fun(Entry) ->
+                       Queue = maps:get(map_get(name, Entry), Queues, none),
+                       Queue =/= none andalso has_shape(Queue, Entry, Goal)
+               end,
+    lists:all(HasShape, Entries).
+
+
+swap(Entry, Queues, Generation, Goal) ->
+    Name = map_get(name, Entry),
+    case maps:find(Name, Queues) of
+        error ->
+            declare(Entry, Goal);
+        {ok, Queue} ->
+            has_shape(Queue, Entry, Goal) orelse
+            begin
+                keep_exchanges(Entry, mqctl_recreation_record:holding_name(Name, Generation)),
+                delete_empty(Queue),
+                declare(Entry, Goal)
+            end
+    end.
+
+
+declare(Entry, whole) -> declare(Entry, old);
+declare(Entry, Goal) -> mqctl_shapes:declare(map_get(name, Entry), map_get(Goal, Entry)).
+
+
+%% An auto-delete exchange goes with its last binding, so the holding queue stands in.
+keep_exchanges(Entry, Holding) ->
+    case mqctl_bindings:from_auto_delete(map_get(bindings, Entry), Holding) of
+        [] ->
+            ok;
+        Bindings ->
+            rabbit_amqqueue:lookup(Holding) =/= {error, not_found} orelse
+            mqctl_shapes:declare(Holding, map_get(holding, Entry)),
+            mqctl_bindings:restore(Bindings)
+    end.
+
+
+%% A classic queue checks once more itself.
+delete_empty(Queue) ->
+    IsEmpty = element(1, mqctl_recreation_check:contents(amqqueue:get_name(Queue))) =:= 0,
+    case IsEmpty andalso
+         rabbit_amqqueue:delete(Queue, false, mqctl_queues:type(Queue) =:= classic, <<"mqctl">>) of
+        {ok, _} -> ok;
+        _ -> mqctl_errors:fail("`~ts` is not known to be empty", [mqctl_queues:title(Queue)])
+    end.
+
+
+fill(Entry, Holding, Queues, Job) ->
+    Name = map_get(name, Entry),
+
+    %% A queue that isn't durable goes when its broker restarts.
+    is_map_key(Name, Queues) orelse
+    begin
+        declare(Entry, map_get(goal, Job)),
+        mqctl_bindings:restore(map_get(bindings, Entry))
+    end,
+    move_all(Holding, Name, Job),
+    delete_empty(map_get(Holding, Queues)).
+
+
+%% The ones that exist, newest first.
+holding_queues(Name, Generation, Queues) ->
+    [ Holding
+      || Each <- lists:seq(Generation, 1, -1),
+         Holding <- [mqctl_recreation_record:holding_name(Name, Each)],
+         is_map_key(Holding, Queues) ].
+
+
+move_all(From, To, Job) ->
+    move_all(From, To, Job, null).
+
+
+move_all({resource, Vhost, queue, Name} = From, To, Job, MemoryBaseline) ->
+    total(From) =:= 0 orelse
+    begin
+        pause_if_due(Job),
+        Input = #{
+                  <<"queue">> => #{
+                                   <<"vhost">> => mqctl_text:from_bytes(Vhost),
+                                   <<"name">> => mqctl_text:from_bytes(Name)
+                                  },
+                  <<"to">> => mqctl_text:from_bytes(element(4, To)),
+                  <<"limit">> => 1 bsl 40,
+                  <<"memoryBaseline">> => MemoryBaseline
+                 },
+        case near(From, fun() -> mqctl_move:move(Input) end) of
+            #{moved := 0, obstacle := #{cause := Cause, queue := Queue}} -> wait(Cause, Queue);
+            #{moved := 0} -> wait(withheld, mqctl_text:from_bytes(Name));
+            #{memoryBaseline := Baseline} -> move_all(From, To, Job, Baseline)
+        end
+    end.
+
+
+%% Runs the work on the queue's broker, because taking a message is a round trip. It gets a new
+%% process, as a quorum queue would take a second client in the same one for a repeat of the first.
+near(Name, Work) ->
+    {ok, Queue} = rabbit_amqqueue:lookup(Name),
+    Home = amqqueue:qnode(Queue),
+    Broker = hd([ Home || Home =/= node(), lists:member(Home, peers()) ] ++ [node()]),
+    case erpc:call(Broker, fun() -> mqctl_errors:attempt(Work) end, 180000) of
+        {ok, Result} -> Result;
+        {failed, Reason} -> mqctl_errors:fail("~ts", [Reason])
+    end.
+
+
+%% Counts each queue once more, and lets the clients in.
+finish(#{queues := Entries, limits := Limits, policies := Policies} = Record, Goal) ->
+    Counts = [ {map_get(name, Entry), Before, total(map_get(name, Entry))}
+               || Entry <- Entries, Before <- [map_get(messages, Entry)], is_integer(Before), Before > 0 ],
+
+    Limits =:= none orelse mqctl_vhost_closure:reopen(Limits),
+    Goal =:= old andalso mqctl_delivery_limit:clear(Policies),
+    mqctl_recreation_record:clear(),
+    ended(#{
+            outcome => done,
+            queues => length(Entries),
+            messages => lists:sum([ After || {_, _, After} <- Counts ]),
+            duplicates => lists:sum([ max(After - Before, 0) || {_, Before, After} <- Counts ]),
+            shortfalls => [ #{queue => hd(mqctl_recreation_record:named([Name])), missing => Before - After}
+                            || {Name, Before, After} <- Counts, After < Before ],
+            closedMilliseconds => max(now_ms() - map_get(closed_at, Record), 0)
+           }).
+
+
+ended(Result) ->
+    mqctl_watchdog:done(recreation, settle, [node() | nodes()]),
+    Result.
+
+
+%% Includes the queues that have only a durable record.
+index() ->
+    Queues = mqctl_queues:all(),
+    maps:from_list(lists:zip(lists:map(fun amqqueue:get_name/1, Queues), Queues)).
+
+
+total(Name) ->
+    case mqctl_recreation_check:contents(Name) of
+        {null, _} -> wait(silent, mqctl_text:from_bytes(element(4, Name)));
+        {Count, _Bytes} -> Count
+    end.
+
+
+write(Record) ->
+    mqctl_recreation_record:write(Record).
+
+
+wait(Cause, Detail) ->
+    throw({pause, #{outcome => waiting, cause => Cause, detail => Detail}}).
+
+
+pause_if_due(Job) ->
+    mqctl_limits:safe_point(),
+    is_due(Job) andalso throw({pause, #{outcome => working}}).
+
+
+is_due(Job) ->
+    erlang:monotonic_time(second) >= map_get(deadline, Job).
+
+
+now_ms() ->
+    os:system_time(millisecond).
+
+
+%% Waits for all workers even if one fails, so that none of them outlives the lock.
+in_parallel(Work, Items) ->
+    Numbered = lists:zip(lists:seq(1, length(Items)), Items),
+    Shares = [ [ Item || {Position, Item} <- Numbered, Position rem 8 =:= Worker ]
+               || Worker <- lists:seq(0, 7) ],
+    Requests = [ erpc:send_request(node(), fun() -> mqctl_errors:attempt(fun() -> lists:foreach(Work, Share) end) end)
+                 || Share <- Shares, Share =/= [] ],
+    Results = lists:map(fun erpc:receive_response/1, Requests),
+    [ mqctl_errors:fail("~ts", [Reason]) || {failed, Reason} <- Results ].
