@@ -8,6 +8,7 @@
 //! - `symptoms`: what would kubectl show about a failing pod?
 //! - `catalog`: what does this message mean?
 //! - `lookup`: does this name exist, and if not, which ones do?
+//! - `to_quorum`: how do classic queues become quorum queues?
 //! - `way_to_profile`: how can an installation without a profile get one?
 //! - `finding`: a problem, its fix and the fix's risk, as plain data
 
@@ -19,4 +20,5 @@ pub mod health;
 mod lookup;
 pub mod outage;
 pub mod symptoms;
+pub(crate) mod to_quorum;
 pub(crate) mod way_to_profile;

@@ -137,7 +137,7 @@ fn confirm_by_name(
         .hint(format!("review the plan with --dry-run, then confirm with --confirm {release}"))
         .code(ErrorCode::Consent);
     Err(match &plan.prediction {
-        Some(prediction) => prediction.explain(failure).into(),
+        Some(prediction) => prediction.explain(failure, &plan.stop_terms.to_quorum).into(),
         None => failure.into(),
     })
 }

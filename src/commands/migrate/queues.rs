@@ -104,7 +104,7 @@ pub(super) fn convert(
             new.name,
             named(&classic)
         );
-        let hint = "omit --queues, since a queue's type can't be changed";
+        let hint = "omit --queues; afterward, `mqctl definitions sync` can convert them";
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
 

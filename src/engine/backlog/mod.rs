@@ -8,6 +8,8 @@ use anyhow::Result;
 use super::{Loss, Plan, Step, disruption};
 use crate::context::Context;
 use crate::context::operation::OperationKind;
+use crate::diagnosis::finding::Fix;
+use crate::diagnosis::to_quorum;
 use crate::kube::target::Target;
 use crate::live::state::{ClusterState, PodState};
 use crate::profile::Profile;
@@ -47,6 +49,8 @@ pub(crate) struct StopTerms {
     pub(crate) copy_time: Duration,
     /// The virtual hosts whose delay queues only start after their targets.
     pub(crate) held_vhosts: Vec<String>,
+    /// How this release's classic queues can become quorum queues.
+    pub(in crate::engine) to_quorum: Fix,
 }
 
 impl StopTerms {
@@ -58,6 +62,7 @@ impl StopTerms {
             has_unready_pod: state.pods.iter().any(|it| it.exists() && it.state != PodState::Ready),
             copy_time: Duration::ZERO,
             held_vhosts: Vec::new(),
+            to_quorum: to_quorum::steps(profile, state, None),
         }
     }
 }

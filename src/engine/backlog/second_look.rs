@@ -48,7 +48,7 @@ pub(crate) fn wait_until_drained(run: &mut Execution<'_>, pod: &str) -> Result<b
                 "then run the same command again, or accept the loss with --confirm {release}"
             ))
             .code(ErrorCode::Consent);
-        return Err(prediction.explain(failure).into());
+        return Err(prediction.explain(failure, &plan.stop_terms.to_quorum).into());
     }
     run.report.planned_losses.expected = Some(prediction);
     Ok(has_waited)

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::Tally;
 use super::prediction::{Cause, Prediction, Risk};
+use crate::diagnosis::finding::Fix;
 use crate::error::Failure;
 use crate::profile::exemptions::ExpendableQueues;
 use crate::rabbitmq::queues::QueueName;
@@ -26,7 +27,7 @@ pub(crate) fn waiver<'a>(queues: impl IntoIterator<Item = &'a QueueName>) -> Opt
 
 impl Prediction {
     /// Adds the queues and the ways to keep their messages to a refusal.
-    pub(in crate::engine) fn explain(&self, mut failure: Failure) -> Failure {
+    pub(in crate::engine) fn explain(&self, mut failure: Failure, to_quorum: &Fix) -> Failure {
         for loss in self.losses_to_accept() {
             failure.message += &format!("\n  it would lose {loss}");
         }
@@ -35,10 +36,20 @@ impl Prediction {
         if let Some(waiver) = self.waiver() {
             ways += &format!("; if the messages are expendable, {waiver}");
         }
-        if !ways.is_empty() {
-            failure.hints.insert(0, text!["to lose nothing, ", ways]);
+        if ways.is_empty() {
+            return failure;
         }
+
+        let mut hint = text!["to lose nothing, ", ways];
+        if self.needs_consent_to(Cause::Transient) {
+            hint.push(text!["; to convert a queue: ", to_quorum]);
+        }
+        failure.hints.insert(0, hint);
         failure
+    }
+
+    fn needs_consent_to(&self, cause: Cause) -> bool {
+        self.risks.iter().any(|it| it.cause == cause && it.needs_consent)
     }
 
     /// The plan's rows about what can be lost without anybody's consent.
@@ -91,13 +102,11 @@ impl Prediction {
 
     /// The ways to lose none of [`Self::losses_to_accept`].
     pub(super) fn ways_out(&self) -> Vec<&'static str> {
-        let has = |cause| self.risks.iter().any(|it| it.cause == cause && it.needs_consent);
-
         let mut ways = Vec::new();
-        if has(Cause::Transient) {
+        if self.needs_consent_to(Cause::Transient) {
             ways.push(KEEP_TRANSIENT);
         }
-        if has(Cause::Delayed) {
+        if self.needs_consent_to(Cause::Delayed) {
             ways.push(
                 "make each delay queue a quorum queue with `dead-letter-strategy: at-least-once` \
                  and `overflow: reject-publish`, and its exchange and target durable",

@@ -10,7 +10,9 @@ use super::request::ChangeRequest;
 use super::upgrade_path;
 use crate::chart::ChartRef;
 use crate::context::Context;
+use crate::diagnosis::finding::Fix;
 use crate::diagnosis::forecast::compatibility::{self, Compatibility};
+use crate::diagnosis::to_quorum;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::applications::Applications;
@@ -330,7 +332,8 @@ fn mirrored_queues(
         "--image-tag",
         tag,
     ]);
-    let keep_replicas = text!["to keep them replicated, move them to a second release: ", convert];
+    let convert = to_quorum::steps_by_profile(profile).or(Fix::operation(convert));
+    let keep_replicas = text!["to keep them replicated, convert them first: ", &convert];
 
     Some(refuse(request, brokers, reason).hint(stop_mirroring).hint(keep_replicas))
 }

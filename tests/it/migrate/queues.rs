@@ -218,7 +218,7 @@ fn rejects_queue_types_that_the_new_release_cannot_have() {
 
     $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes --queues quorum   [exit 78]
     error: these queues already exist in `prodmq-next` as classic queues: / bills; nothing was changed
-    hint: omit --queues, since a queue's type can't be changed
+    hint: omit --queues; afterward, `mqctl definitions sync` can convert them
 
     $ mqctl migrate prodmq --chart builtin --as prodmq-next --yes --image-tag 4.0.5-management   [exit 64]
     error: `profiles/prodmq-next.yaml` uses image tag 4.3.8-management, not 4.0.5-management; nothing was changed

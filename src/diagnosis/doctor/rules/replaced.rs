@@ -4,6 +4,7 @@
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::finding::{Finding, Fix, duration};
 use crate::diagnosis::outage::evidence::last_run::LastRun;
+use crate::diagnosis::to_quorum;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::system::timestamp::Timestamp;
@@ -37,7 +38,7 @@ pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fin
         );
         Finding::warning(ErrorCode::VolumeReplaced, title)
             .evidence(replacement_evidence)
-            .fix(Fix::manual(ADVICE))
+            .fix(Fix::manual(ADVICE).note(how_to_convert(snapshot)))
     } else if created.0 - oldest.0 <= MAX_CREATION_GAP || was_added(snapshot, created) {
         return None;
     } else {
@@ -56,6 +57,12 @@ pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fin
         finding
             .evidence(format!("created {age} ago; the oldest volume was created {oldest_age} ago")),
     )
+}
+
+/// Only a note, because converting a queue doesn't bring its lost messages back.
+fn how_to_convert(snapshot: &Snapshot) -> String {
+    let chart = snapshot.records.chart.as_ref();
+    format!("to convert a queue: {}", to_quorum::steps(&snapshot.profile, &snapshot.cluster, chart))
 }
 
 /// Symptom: the brokers are running, but have no queues and only the default user.

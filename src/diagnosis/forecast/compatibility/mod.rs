@@ -8,6 +8,7 @@ use serde_json::Value;
 use strum::VariantArray as _;
 
 use crate::chart::ChartRef;
+use crate::diagnosis::to_quorum;
 use crate::live::applications::Applications;
 use crate::profile::Release;
 use crate::rabbitmq::habits::{self, BreakingChange, Effect, Exemption, Habit};
@@ -115,10 +116,14 @@ impl Compatibility {
         let configuration = Configuration::of(release, brokers);
 
         let breaking_change = Habit::VARIANTS.iter().filter(|habit| habit.breaks_between(from, to));
-        let changes: Vec<Change> = breaking_change
+        let mut changes: Vec<Change> = breaking_change
             .filter(|habit| !configuration.exempts(**habit))
             .filter_map(|habit| Change::find(*habit, applications))
             .collect();
+        if let Some(mirroring) = changes.iter_mut().find(|it| it.habit == Habit::Mirroring) {
+            let steps = to_quorum::steps_by_profile(&release.profile);
+            mirroring.fix.push(text!["; to convert a queue: ", &steps]);
+        }
 
         let mut blockers = Vec::new();
         if from.0 < to.0 {
