@@ -48,8 +48,12 @@ pub(crate) fn announce(plan: &mut Plan, holders: &[Holder], step: Option<usize>)
 
         match step.filter(|_| holder.needs_confirmation()) {
             Some(step) => {
-                let caveat = Caveat { reason: "this locks out applications", lines: vec![line] };
-                plan.steps[step].add_caveat(caveat);
+                let reason = if holder.secret.is_some() {
+                    "this locks out applications"
+                } else {
+                    "this may lock out applications"
+                };
+                plan.steps[step].add_caveat(Caveat { reason, lines: vec![line] });
             }
             None => plan.warnings.push(line),
         }
