@@ -84,7 +84,7 @@ pub(crate) struct Inspection {
     pub(crate) obstacles: Vec<Obstacle>,
     /// The connections to the queues' virtual hosts.
     pub(crate) connections: usize,
-    /// The queues that would go with those connections.
+    /// The queues that depend on those connections.
     pub(crate) temporary: Vec<TemporaryQueue>,
 }
 
@@ -115,6 +115,8 @@ pub(crate) struct Candidate {
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct TemporaryQueue {
     pub(crate) queue: QueueName,
+    /// How many milliseconds the queue outlasts its clients.
+    pub(crate) lifetime: u64,
     pub(crate) messages: Option<u64>,
 }
 

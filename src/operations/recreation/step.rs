@@ -11,7 +11,7 @@ use crate::engine::{Danger, Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::live::Live;
 use crate::rabbitmq::queues::{QueueName, QueueType};
-use crate::rabbitmq::recreation::{self, Candidate, Goal, Inspection, Origin, Request};
+use crate::rabbitmq::recreation::{self, Candidate, Goal, Inspection, Origin, Request, TemporaryQueue};
 use crate::system::units::format_duration;
 use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
@@ -62,10 +62,11 @@ pub(crate) fn recreate(
         notes.push(format!("and {} more", queues.len() - MAX_LISTED).into());
     }
 
-    let doomed = inspection.temporary.iter().filter(|it| it.messages != Some(0));
-    let losses: Vec<Loss> = doomed.map(|it| Loss::Queue(it.queue.clone())).collect();
+    let doomed = doomed_queues(inspection);
+    let with_messages = doomed.iter().filter(|it| it.messages != Some(0));
+    let losses: Vec<Loss> = with_messages.map(|it| Loss::Queue(it.queue.clone())).collect();
     let mut effects = vec![closure(inspection)];
-    effects.extend(temporary_queues(inspection));
+    effects.extend(describe_doomed(&doomed));
     effects.extend(differences(queues).into_iter().map(Text::from));
 
     let (object, detail) = (count(queues.len(), noun), "keeps the messages and bindings");
@@ -114,9 +115,14 @@ fn expected_length(queues: &[Candidate]) -> Duration {
     Duration::from_secs(if seconds > 90 { seconds.next_multiple_of(60) } else { seconds })
 }
 
+/// The temporary queues that may be gone before their clients are back.
+fn doomed_queues(inspection: &Inspection) -> Vec<&TemporaryQueue> {
+    let absence = 2 * expected_length(&inspection.queues) + Duration::from_secs(60);
+    inspection.temporary.iter().filter(|it| Duration::from_millis(it.lifetime) <= absence).collect()
+}
+
 /// Clients create these queues as they come and go, so the list doesn't bind the confirmation.
-fn temporary_queues(inspection: &Inspection) -> Option<Text> {
-    let queues = &inspection.temporary;
+fn describe_doomed(queues: &[&TemporaryQueue]) -> Option<Text> {
     let names: Vec<String> = queues.iter().map(|it| it.queue.to_string()).collect();
     let messages: u64 = queues.iter().filter_map(|it| it.messages).sum();
     let list = format!(

@@ -26,14 +26,16 @@ advance(#{<<"goal">> := GoalName} = Input) ->
 
     case mqctl_recreation_record:read() of
         none -> start(Input);
-        Record when Goal =:= whole -> settle(Record);
+        Record when Goal =:= whole -> settle(Record, true);
         Record -> work(turn(Record, Goal), Goal)
     end.
 
 
-%% Every broker gets one, because any of them may restart.
+%% Every broker gets one, because any of them may restart. They give a restarting broker two more
+%% minutes, before they let clients overtake the messages in holding queues.
 arm_watchdogs() ->
-    Settle = fun() -> mqctl_queue_client:run(fun(_Client) -> settle_alone() end) end,
+    LastChance = now_ms() + 150000,
+    Settle = fun() -> mqctl_queue_client:run(fun(_Client) -> settle_alone(LastChance) end) end,
     Arm = fun() -> mqctl_watchdog:arm(recreation, <<"of queues">>, 30, [{settle, Settle}]) end,
     Arm(),
     erpc:multicall(peers(), fun() -> mqctl_errors:attempt(Arm) end, 3000).
@@ -47,11 +49,11 @@ peers() ->
          Version =:= {ok, erlang:system_info(version)} ].
 
 
-settle_alone() ->
+settle_alone(LastChance) ->
     case try_lock() andalso mqctl_recreation_record:read() of
         false -> ok;
         none -> ended(ok);
-        Record -> settle(Record)
+        Record -> settle(Record, now_ms() > LastChance)
     end.
 
 
@@ -119,13 +121,15 @@ turn(Record, Goal) ->
     write(Record#{goal := Goal}).
 
 
-%% Puts the messages back in their queues. If that isn't possible, clients are still let in as long
-%% as every queue exists with its bindings.
-settle(Record) ->
+%% Puts the messages back in their queues. If that fails on the last try, clients are still let in
+%% as long as every queue exists with its bindings.
+settle(Record, IsLastTry) ->
     Outcome = mqctl_errors:attempt(fun() -> work(Record, whole) end),
     case {Outcome, mqctl_recreation_record:read()} of
         {{ok, #{outcome := Progress} = Result}, _} when Progress =/= waiting ->
             Result;
+        {_, Left} when Left =:= none; not IsLastTry ->
+            #{outcome => working};
         {_, #{stage := swapping}} ->
             mqctl_errors:fail("a queue or its bindings are missing");
         {_, #{limits := Limits, queues := Entries} = Left} ->
@@ -208,7 +212,12 @@ run_stage(#{stage := filling, queues := Entries, generation := Generation} = Rec
     Queues = index(),
     [ fill(Entry, Holding, Queues, Job)
       || Entry <- Entries, Holding <- holding_queues(map_get(name, Entry), Generation, Queues) ],
-    finish(Record, map_get(goal, Job)).
+
+    %% A watchdog may have begun to fill the queues as they were.
+    case have_shapes(Entries, map_get(goal, Job)) orelse map_get(goal, Job) =:= whole of
+        true -> finish(Record, map_get(goal, Job));
+        false -> run_stage(write(Record#{stage := emptying}), Job)
+    end.
 
 
 %% Once a holding queue has some of the messages, the rest have to follow to keep their order.

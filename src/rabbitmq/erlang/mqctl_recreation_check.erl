@@ -33,11 +33,7 @@ assess(Entries) ->
       queues => [ describe(Entry) || Entry <- Entries ],
       obstacles => all_obstacles(Entries),
       connections => length(mqctl_vhost_closure:connections(Vhosts)),
-      temporary => [ #{
-                       queue => names(amqqueue:get_name(Queue)),
-                       messages => mqctl_queues:total(mqctl_queues:counts(Queue))
-                      }
-                     || Queue <- queues_in(Vhosts), goes_with_clients(Queue) ]
+      temporary => [ Temporary || Queue <- queues_in(Vhosts), Temporary <- if_temporary(Queue) ]
      }.
 
 
@@ -87,10 +83,17 @@ policy_name(Queue) ->
     end.
 
 
-%% A queue that expires within a minute won't outlast the wait for its consumers.
-goes_with_clients(Queue) ->
-    is_pid(amqqueue:get_exclusive_owner(Queue)) orelse is_kept_by_consumers(Queue) orelse
-    (has_setting(Queue, <<"expires">>) andalso mqctl_messages:setting(Queue, <<"expires">>) =< 60000).
+%% `lifetime` is how many milliseconds the queue outlasts its clients.
+if_temporary(Queue) ->
+    IsBound = is_pid(amqqueue:get_exclusive_owner(Queue)) orelse is_kept_by_consumers(Queue),
+    Lifetimes = [ 0 || IsBound ] ++
+        [ mqctl_messages:setting(Queue, <<"expires">>) || has_setting(Queue, <<"expires">>) ],
+    [ #{
+        queue => names(amqqueue:get_name(Queue)),
+        messages => mqctl_queues:total(mqctl_queues:counts(Queue)),
+        lifetime => Lifetime
+       }
+      || Lifetime <- lists:sublist(Lifetimes, 1), is_integer(Lifetime) ].
 
 
 is_kept_by_consumers(Queue) ->
@@ -246,8 +249,14 @@ causes(#{name := Name, old := Old, new := New, holding := Holding}, {Count, Byte
                            {newSetting, mqctl_shapes:preview(Name, New)},
                            {holdingSetting, Holder}],
          Settings <- [mqctl_queues:settings(Each)],
-         Key <- maps:keys(maps:with([<<"message-ttl">>, <<"expires">>], Settings)) ++
-                [ Limit || {Limit, Needed} <- Limits, Needed > maps:get(Limit, Settings, infinity) ] ].
+         {Key, Needed} <- [{<<"message-ttl">>, infinity}, {<<"expires">>, lifetime(Cause)} | Limits],
+         is_map_key(Key, Settings),
+         map_get(Key, Settings) < Needed ].
+
+
+%% How long a queue has to last without consumers. Nobody is ever going to use a holding queue.
+lifetime(holdingSetting) -> infinity;
+lifetime(_OwnQueue) -> 3600000.
 
 
 %% For each queue, the queues with messages that can dead-letter into it.

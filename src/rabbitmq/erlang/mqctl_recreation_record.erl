@@ -25,12 +25,12 @@ read() ->
         not_found ->
             none;
         Text ->
-            case catch binary_to_term(base64:decode(Text), [safe]) of
+            case catch binary_to_term(base64:decode(Text)) of
                 {1, #{stage := _, queues := Queues} = Record} when is_list(Queues) -> Record;
                 _ ->
                     mqctl_errors:fail("the global parameter `mqctl-recreation` is damaged, "
                                       "or was written by a newer mqctl; if it is damaged, "
-"remove it with `rabbitmqctl clear_global_parameter`")
+                                      "remove it with `rabbitmqctl clear_global_parameter`")
             end
     end.
 
