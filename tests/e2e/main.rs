@@ -42,6 +42,7 @@ mod operator;
 mod pipelines;
 #[path = "../program.rs"]
 mod program;
+mod recreation;
 mod remote;
 #[path = "../examples/shown.rs"]
 mod shown;
@@ -65,6 +66,7 @@ fn main() -> std::process::ExitCode {
         ("documentation", documentation::tests()),
         ("diagnosis", diagnosis::tests()),
         ("definitions", definitions::tests()),
+        ("recreation", recreation::tests()),
         ("messages", messages::tests()),
         ("broker", broker::tests()),
         ("pipelines", pipelines::tests()),

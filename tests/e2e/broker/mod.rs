@@ -68,6 +68,7 @@ fn each_function(world: &mut World) {
     watchdog(&caller);
     definitions(&caller);
     each_kind_of_deletion(&caller);
+    recreation(&caller);
     migration(&caller);
     members(&caller);
     stopped_broker(&caller);
@@ -416,7 +417,8 @@ fn definitions(caller: &Caller<'_>) {
     let parameter =
         json!({"name": "exact", "value": {"numbers": [104, 105], "none": null, "text": "é 😀"}});
     let good = json!({"administrator": null, "keepsPasswords": false, "definitions": {"global_parameters": [parameter], "policies": [policy("good", "^a")]}});
-    caller.call_twice(Function::ImportDefinitions, good);
+    let imported = caller.call_twice(Function::ImportDefinitions, good);
+    assert_eq!(imported, json!({"expectedBrokers": null}));
     let export = caller.call(Function::ExportDefinitions, json!({}));
     assert!(export["global_parameters"].as_array().unwrap().contains(&parameter), "{export:#}");
 
@@ -464,6 +466,29 @@ fn each_kind_of_deletion(caller: &Caller<'_>) {
 
     let export = caller.call(Function::ExportDefinitions, json!({}));
     assert!(!export.to_string().contains("\"old\""), "{export:#}");
+}
+
+/// Converts a queue of its own, and deletes it afterward.
+fn recreation(caller: &Caller<'_>) {
+    caller.client().fill("converted", Kind::Classic, 3, None);
+    let change = json!({"type": "quorum", "durable": null, "autoDelete": null, "arguments": {}});
+    let queues = json!([{"queue": {"vhost": "/", "name": "converted"}, "change": change}]);
+    let inspect = || caller.call(Function::InspectRecreation, json!({"queues": queues}));
+
+    let before = inspect();
+    assert_eq!(before["queues"][0]["messages"], 3, "{before}");
+    assert_eq!(before["obstacles"], json!([]), "{before}");
+
+    let input = json!({"command": "sync", "goal": "new", "deliveryLimit": 1000, "queues": queues});
+    let advance = || caller.call(Function::RecreateQueues, input.clone());
+    let result = (0..10).map(|_| advance()).find(|it| it["outcome"] != "working").expect("an end");
+    assert_eq!((&result["outcome"], &result["messages"]), (&json!("done"), &json!(3)), "{result}");
+
+    // A repeated call finds nothing to do.
+    assert_eq!(advance(), json!({"outcome": "done"}));
+    assert_eq!(inspect(), json!({"unfinished": null}));
+    assert_eq!(caller.client().empty("converted").len(), 3);
+    caller.world.namespace.shell("mq-0", "rabbitmqctl -q delete_queue converted");
 }
 
 /// The queue name isn't valid UTF-8. No broker is listening on the host, so the shovel moves

@@ -102,12 +102,13 @@ fn down_up_and_restart(world: &mut World) {
     let pods = world.namespace.pods();
     world.mqctl(&RESTART).expect(78).assert_stderr(&["-2`: `quorum-of-1`, `stream-of-1`"]);
     world.set_field("/replicas", 1.into());
-    world.mqctl(&UPGRADE).expect(64).assert_stderr(&["`classic-on-2` (20 messages)"]);
+    world.mqctl(&UPGRADE).expect(64).assert_stderr(&["classic-on-2", "Clients are kept out"]);
     assert_eq!(world.namespace.pods(), pods, "a refusal stops no broker");
 
     let volumes = world.namespace.list("persistentvolumeclaims");
     let down = [
         "Saved the definitions",
+        "clients were kept out",
         "Placed queue members on",
         &format!("Removed {} from the cluster", world.pod(2)),
         &format!("Stopped {}", world.pod(2)),
@@ -132,12 +133,10 @@ fn down_up_and_restart(world: &mut World) {
         ("quorum-of-1", Kind::Quorum),
         ("quorum-of-3", Kind::Quorum),
         ("classic-on-0", Kind::Classic),
+        ("classic-on-2", Kind::Classic),
     ] {
         assert_eq!(broker.empty(queue), messages(kind, MESSAGES), "{queue}");
     }
-    // The lost queue left nothing behind that would block its name.
-    broker.fill("classic-on-2", Kind::Classic, 1, None);
-    assert_eq!(broker.empty("classic-on-2"), messages(Kind::Classic, 1));
 }
 
 /// Installs the release, fills the queues and returns the password.
