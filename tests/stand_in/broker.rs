@@ -313,7 +313,11 @@ fn contents(cluster: &Cluster, release: &str) -> Value {
 
 /// Any queue can be recreated, unless `obstacles` lists it. `recreation` is an unfinished one.
 fn inspect_recreation(cluster: &Cluster, input: &Value) -> Value {
-    let requests = input["queues"].as_array().unwrap();
+    let unfinished = cluster.json("recreation");
+    let taken = unfinished.as_ref().and_then(|it| it["queues"].as_array());
+    let mut requests = input["queues"].as_array().unwrap().clone();
+    requests.retain(|request| taken.is_none_or(|queues| !queues.contains(&request["queue"])));
+
     let describe = |request: &Value| {
         let kind = request["change"]["type"].as_str().unwrap_or("classic");
         json!({
@@ -326,7 +330,7 @@ fn inspect_recreation(cluster: &Cluster, input: &Value) -> Value {
     let is_requested = |queue: &Value| requests.iter().any(|request| request["queue"] == *queue);
     obstacles.as_array_mut().unwrap().retain(|obstacle| is_requested(&obstacle["queue"]));
     json!({
-        "unfinished": cluster.json("recreation"),
+        "unfinished": unfinished,
         "queues": requests.iter().map(describe).collect::<Vec<_>>(),
         "obstacles": obstacles,
         "connections": 2,

@@ -43,6 +43,7 @@ const READING_FUNCTIONS: &[&str] = &[
     "mqctl_cluster:require_forgotten",
     "mqctl_fence:answering",
     "mqctl_survivors:queues",
+    "mqctl_recreation_check:inspect",
 ];
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -6,6 +6,7 @@ mod diff;
 mod disconnects;
 mod invalid;
 mod passwords;
+mod recreate;
 mod sync;
 
 use insta::assert_snapshot;

@@ -420,6 +420,6 @@ fn a_late_import_that_can_delete_messages_needs_a_second_run() {
 fn a_queue_that_cannot_be_changed_is_not_a_match() {
     let mut file = declared_definitions();
     file["queues"][0]["arguments"] = json!({"x-max-priority": 5});
-    let run = reinstall(&file, &declared_definitions()).assert_exit(0);
+    let run = reinstall(&file, &declared_definitions()).assert_exit(3);
     assert!(run.stderr.contains("Verified the release, except for queue `/ orders`"), "{run}");
 }

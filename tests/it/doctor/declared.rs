@@ -120,6 +120,21 @@ fn an_unresolved_host_matters_only_if_it_is_used() {
 }
 
 #[test]
+fn the_hostname_of_a_removed_broker_need_not_resolve() {
+    for (host, is_reported) in [("rmq-3.rmq-headless", false), ("other-3.rmq-headless", true)] {
+        let mut scenario = recorded_scenario("healthy-khepri");
+        let lookup = format!("{host} cluster_formation.classic_config.nodes.4 2");
+        scenario.answers(
+            "@@ end",
+            &format!("@@ names\nkubernetes.default.svc cluster 0\n{lookup}\n@@ end"),
+        );
+
+        let page = scenario.page();
+        assert_eq!(page.contains("cannot resolve"), is_reported, "{page}");
+    }
+}
+
+#[test]
 fn finds_broken_dns_at_any_moment_of_a_crash_loop() {
     let mut booting = recorded_scenario("healthy-khepri");
     boots(&mut booting, 2, 20);

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::fixtures::brokers::{doctor_probe, with_doctor_probes};
+use crate::fixtures::queues::unfinished_recreation;
 use crate::fixtures::releases::unmanaged_release;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
@@ -119,6 +120,23 @@ fn a_closed_virtual_host_beside_an_open_one_is_a_warning() {
     let report = world.run(&["doctor", "prodmq", "-o", "json"]).json();
     assert_eq!(report["findings"][0]["code"], "VHOST-CLOSED");
     assert_eq!(report["findings"][0]["severity"], "warning");
+}
+
+#[test]
+fn an_unfinished_recreation_explains_its_closed_virtual_host() {
+    for (origin, words, finish) in [
+        ("sync", "hasn't finished recreating 1 queue", "mqctl definitions sync prodmq"),
+        ("scaleDown", "hasn't finished moving 1 queue", "mqctl upgrade prodmq"),
+    ] {
+        let recreation = unfinished_recreation(origin, "orders");
+        let world = serving(&json!({"vhosts": 1, "closedVhosts": ["/"], "recreation": recreation}));
+
+        for command in ["status", "doctor"] {
+            let page = world.run(&[command, "prodmq"]).assert_exit(4).output();
+            assert!(page.contains(words) && page.contains(finish), "{page}");
+            assert!(!page.contains("VHOST-CLOSED") && !page.contains("vhost_limits"), "{page}");
+        }
+    }
 }
 
 #[test]

@@ -3,10 +3,12 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::fixtures::backlog::{READ_BACKLOG, backlog, transient_queue};
 use crate::fixtures::brokers::{doctor_probe, with_doctor_probes};
 use crate::fixtures::commands::DOCTOR;
 use crate::fixtures::queues::{
-    LIST_QUEUES, broker_names, queue_listing, queue_with_members, with_messages,
+    LIST_QUEUES, broker_names, obstruct, queue_listing, queue_with_members, recreation_calls,
+    unfinished_recreation, with_messages,
 };
 use crate::fixtures::releases::{wanting_brokers, without_drift};
 use crate::harness::objects::{self, PODS};
@@ -15,6 +17,8 @@ use crate::harness::world::{PROFILE, World};
 
 const DOWN: [&str; 4] = ["upgrade", "prodmq", "--confirm", "prodmq"];
 const PLAN: [&str; 4] = ["plan", "prodmq", "-o", "json"];
+const ADVANCE: &str = "mqctl_recreation:advance";
+const LEAVE: &str = "mqctl_members:leave";
 
 fn refused(world: &World, args: &[&str], code: i32) -> Transcript {
     let run = world.run(args).assert_exit(code);
@@ -50,8 +54,9 @@ fn moves_members_before_a_broker_leaves() {
     let run = refused(&wanting_brokers(2), &PLAN, 0);
     assert_snapshot!(steps(&run).join("\n"), @"
     reads Save the definitions
+    destroys Move 1 classic queue
     changes Move queue members
-    destroys Remove prodmq-2 from the cluster
+    changes Remove prodmq-2 from the cluster
     changes Stop prodmq-2
     changes Upgrade the Helm release
     waits Wait for 2 brokers to start
@@ -74,8 +79,23 @@ fn adds_members_after_brokers_have_joined() {
 }
 
 #[test]
-fn needs_the_release_name_to_lose_classic_queues() {
+fn needs_the_release_name_to_carry_classic_queues() {
     let run = refused(&wanting_brokers(2), &["upgrade", "prodmq", "--yes"], 64);
+    assert!(run.stderr.contains("~ `mails`: to prodmq-0 (12 messages)"), "{run}");
+    assert!(run.stderr.contains("--confirm prodmq") && !run.stderr.contains("lost with"), "{run}");
+}
+
+#[test]
+fn lists_a_queue_that_cannot_be_carried_as_lost() {
+    let world = wanting_brokers(2);
+    let queues = ["mails", "orders"].map(|name| queue_with_members(name, "classic", &[2], &[2]));
+    world.respond_first(LIST_QUEUES, &queue_listing(&[0, 1, 2], &queues));
+    obstruct(&world, "mails", "autoDelete", None);
+
+    let run = refused(&world, &["upgrade", "prodmq", "--yes"], 64);
+    assert!(run.stderr.contains("~ `orders`: to prodmq-0"), "{run}");
+    assert!(!run.stderr.contains("~ `mails`"), "{run}");
+    assert!(run.stderr.contains("- `mails` (12 messages): auto-delete"), "{run}");
     assert!(run.stderr.contains("lost with `prodmq-2`: `mails` (12 messages)"), "{run}");
     assert!(run.stderr.contains("--confirm prodmq"), "{run}");
 }
@@ -402,4 +422,81 @@ fn abandon_ends_a_killed_scale_down_and_says_how_to_go_back() {
     assert!(run.output().contains(advice), "{run}");
     assert!(world.path("cluster/pod.prodmq-2").exists());
     assert!(world.run(&["status", "prodmq", "-o", "json"]).json()["unfinished"].is_null());
+}
+
+fn position(run: &Transcript, function: &str) -> Option<usize> {
+    run.calls.iter().position(|call| call.function() == Some(function))
+}
+
+#[test]
+fn carries_classic_queues_before_their_broker_leaves() {
+    let run = before_scaling_down().run(&DOWN).assert_exit(0);
+    assert!(run.stderr.contains("Moved 1 queue with 12 messages"), "{run}");
+
+    let request = &recreation_calls(&run)[0]["queues"][0];
+    assert_eq!(request["queue"]["name"], "mails");
+    assert_eq!(request["change"]["broker"], broker_names(&[0])[0]);
+    let [carry, leave] = [ADVANCE, LEAVE].map(|function| position(&run, function).unwrap());
+    assert!(carry < leave, "{run}");
+}
+
+#[test]
+fn a_curable_obstacle_refuses_the_scale_down() {
+    let world = wanting_brokers(2);
+    obstruct(&world, "mails", "expiring", None);
+
+    let run = refused(&world, &DOWN, 78);
+    let refusal = "`mails` has messages that can expire; stop its publishers";
+    assert!(run.stderr.contains(refusal) && run.stderr.contains("nothing was changed"), "{run}");
+}
+
+#[test]
+fn no_broker_leaves_if_carrying_fails() {
+    let failing = before_scaling_down();
+    failing.refuse("*recreation:advance", "`mails` is not known to be empty");
+
+    let refusing = before_scaling_down();
+    let obstacle = json!({"cause": "expiring", "queue": {"vhost": "/", "name": "mails"}});
+    refusing.answer("*recreation:advance", &json!({"outcome": "refused", "obstacles": [obstacle]}));
+
+    for (world, reason) in [(failing, "is not known to be empty"), (refusing, "can expire")] {
+        let run = world.run(&[&DOWN[..], &["--timeout", "1s"]].concat());
+        assert!(run.code != Some(0) && run.stderr.contains(reason), "{run}");
+        assert_eq!(position(&run, LEAVE), None, "{run}");
+        assert!(world.path("cluster/pod.prodmq-2").exists());
+    }
+}
+
+#[test]
+fn carried_transient_messages_are_not_reported_as_lost() {
+    for (queue, is_lost) in [("mails", false), ("declared-since", true)] {
+        let world = wanting_brokers(2);
+        let transient = json!({"transient": [transient_queue(queue, "prodmq-2")]});
+        world.answer(READ_BACKLOG, &backlog(&transient));
+
+        let run = refused(&world, &["plan", "prodmq"], 0);
+        assert_eq!(run.stdout.contains("100 transient messages"), is_lost, "{run}");
+    }
+}
+
+#[test]
+fn upgrade_finishes_carrying_before_a_broker_leaves() {
+    let world = before_scaling_down();
+    world.object("recreation", &unfinished_recreation("scaleDown", "mails"));
+
+    let run = world.run(&DOWN).assert_exit(0);
+    let calls = recreation_calls(&run);
+    assert_eq!(calls.len(), 1, "{run}");
+    assert_eq!((&calls[0]["goal"], &calls[0]["queues"]), (&json!("new"), &json!([])));
+    assert!(position(&run, ADVANCE) < position(&run, LEAVE), "{run}");
+}
+
+#[test]
+fn a_scale_down_waits_for_an_interrupted_sync() {
+    let world = wanting_brokers(2);
+    world.object("recreation", &unfinished_recreation("sync", "orders"));
+
+    let run = world.run(&DOWN);
+    run.assert_unchanged();
+    assert!(run.code != Some(0) && run.stderr.contains("mqctl definitions sync prodmq"), "{run}");
 }
