@@ -187,6 +187,12 @@ impl DefinitionsDiff {
         self.added.iter().any(|change| change.object == object)
     }
 
+    /// Operator policies are parameters.
+    pub(crate) fn changes_policies(&self) -> bool {
+        let mut changes = self.added.iter().chain(&self.changed);
+        changes.any(|change| matches!(change.list, "policies" | "parameters"))
+    }
+
     pub(crate) fn adds_queues(&self) -> bool {
         self.added.iter().any(|change| change.list == "queues")
     }

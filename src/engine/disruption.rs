@@ -143,6 +143,10 @@ fn messages(plan: &Plan, usage: &Usage) -> Vec<String> {
         return rows;
     }
 
+    if plan.steps.iter().any(|step| !step.carries.is_empty()) {
+        return vec!["Transient ones move with their queues".to_owned()];
+    }
+
     let has_other_risks = plan.impact().is_destructive()
         || plan.steps.iter().any(|step| !step.losses.is_empty())
         || !plan.notes.forecast.is_empty()

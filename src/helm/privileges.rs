@@ -210,8 +210,8 @@ fn is_discovery_binding(binding: &Grants, all: &[Value], namespace: &str) -> boo
             && objects::name(role) == reference.name
     };
     let bound = all.iter().filter(is_its_role).map(objects::parse);
-    let Ok(roles) = bound.collect::<Result<Vec<Grants>, _>>() else { return false };
-    let rules: Vec<&Rule> = roles.iter().flat_map(|role| &role.rules).collect();
+    let Ok(grants) = bound.collect::<Result<Vec<Grants>, _>>() else { return false };
+    let rules: Vec<&Rule> = grants.iter().flat_map(|role| &role.rules).collect();
 
     let is_local_account = |subject: &Reference| {
         subject.kind == "ServiceAccount"

@@ -105,7 +105,7 @@ pub(crate) struct Candidate {
     pub(crate) queue: QueueName,
     pub(crate) messages: Option<u64>,
     pub(crate) new_type: QueueType,
-    /// The queue has `x-max-priority`, and the new one has another or none.
+    /// The new queue has other priority levels than the old one.
     pub(crate) changes_priorities: bool,
     pub(crate) old_policy: Option<String>,
     pub(crate) new_policy: Option<String>,

@@ -283,15 +283,22 @@ fn sync(args: &SyncArgs, context: &Context) -> Result<ExitCode> {
 
     let plan = Plan {
         summary: "Finish recreating queues, then apply the file in a second plan".to_owned(),
-        ..Plan::new("definitions sync", &release, &live, vec![unfinished::finish(&live, &left)])
+        ..Plan::new(
+            "definitions sync",
+            &release,
+            &live,
+            vec![unfinished::finish(&live, &left, Vec::new())],
+        )
     };
     if context.globals.dry_run {
         return context.run_plan(&plan);
     }
-    match context.run_plan(PlanRun::from(&plan).secondary())? {
-        ExitCode::Success => run_import(context, prepare),
-        exit_code => Ok(exit_code),
+    let finished = context.run_plan(PlanRun::from(&plan).secondary())?;
+    if !finished.is_done() {
+        return Ok(finished);
     }
+    let applied = run_import(context, prepare)?;
+    Ok(if applied == ExitCode::Success { finished } else { applied })
 }
 
 /// How far to go in making the brokers match the file.

@@ -248,10 +248,13 @@ pub(crate) fn unused_database(target: &Target, pod: &str, data: &OtherData) -> F
 ///
 /// Source: RabbitMQ documentation, Virtual Hosts, "Limits".
 pub(crate) fn closed_vhosts(target: &Target, pod: &str, serving: &Serving) -> Option<Finding> {
-    let closed = &serving.closed_vhosts;
-
     // Lifting mqctl's own limit would let clients publish to a queue that isn't there.
-    if closed.is_empty() || serving.recreation.as_ref().is_some_and(|it| it.keeps_clients_out) {
+    let recreation = serving.recreation.iter().filter(|it| it.keeps_clients_out);
+    let is_own =
+        |vhost: &String| recreation.clone().flat_map(|it| &it.queues).any(|it| it.vhost == *vhost);
+    let closed: &Vec<String> =
+        &serving.closed_vhosts.iter().filter(|it| !is_own(it)).cloned().collect();
+    if closed.is_empty() {
         return None;
     }
     let open = |vhost| {

@@ -154,6 +154,6 @@ mod tests {
         }));
 
         assert_eq!(profile.source_secrets(), [Kind::Secret.named("shop")]);
-        assert_eq!(Vec::from_iter(profile.ingress_secrets()), [Kind::Secret.named("web")]);
+        assert_eq!(profile.ingress_secrets().collect::<Vec<_>>(), [Kind::Secret.named("web")]);
     }
 }

@@ -13,7 +13,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::Live;
 use crate::operations::definitions::{backup, conflicts};
 use crate::rabbitmq::queues::QueueName;
-use crate::rabbitmq::recreation::{Inspection, Origin, Request};
+use crate::rabbitmq::recreation::{Cause, Inspection, Origin, Request};
 use crate::text::plurals::named;
 use crate::text::{Text, text};
 
@@ -33,7 +33,7 @@ pub(crate) fn plan(
     diff: &mut DefinitionsDiff,
 ) -> Result<Recreation> {
     let profile = &live.release().profile.name;
-    let mut warnings = Vec::from_iter(conflicts::lasting(&diff.conflicts).map(Text::from));
+    let mut warnings: Vec<Text> = conflicts::lasting(&diff.conflicts).map(Text::from).collect();
     let mut requests: Vec<Request> =
         diff.conflicts.iter().filter_map(|it| it.request.clone().ok()).collect();
     if requests.is_empty() {
@@ -46,6 +46,11 @@ pub(crate) fn plan(
     }
 
     let mut inspection = step::inspect(context, live, pod, &requests)?;
+
+    // The import may be the cure. The brokers check again after it, before they touch a queue.
+    if diff.changes_policies() {
+        inspection.obstacles.retain(|obstacle| !depends_on_policies(obstacle.cause));
+    }
     if !inspection.obstacles.is_empty() {
         let refusals = obstacles::lines(&inspection.obstacles, profile);
         warnings.extend(refusals.into_iter().map(|line| text!["won't recreate: ", line]));
@@ -79,6 +84,13 @@ fn can_get_release_name(context: &Context, live: &Live) -> bool {
     let globals = &context.globals;
     let has_name = globals.confirm.as_ref() == Some(&live.target().release);
     has_name || context.can_prompt() || (globals.dry_run && !globals.yes)
+}
+
+fn depends_on_policies(cause: Cause) -> bool {
+    matches!(
+        cause,
+        Cause::OldSetting | Cause::NewSetting | Cause::HoldingSetting | Cause::OperatorPolicy
+    )
 }
 
 fn is_unobstructed(queue: &QueueName, inspection: &Inspection) -> bool {

@@ -11,7 +11,9 @@ use crate::engine::{Danger, Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::live::Live;
 use crate::rabbitmq::queues::{QueueName, QueueType};
-use crate::rabbitmq::recreation::{self, Candidate, Goal, Inspection, Origin, Request, TemporaryQueue};
+use crate::rabbitmq::recreation::{
+    self, Candidate, Goal, Inspection, Origin, Request, TemporaryQueue,
+};
 use crate::system::units::format_duration;
 use crate::text::plurals::{count, named};
 use crate::text::printable::one_line;
@@ -53,11 +55,11 @@ pub(crate) fn recreate(
         Origin::ScaleDown => (Verb::MOVE, "classic queue"),
     };
 
-    let line = |it: &Candidate| {
+    let row = |it: &Candidate| {
         let messages = Text::volatile(count(it.messages.unwrap_or_default(), "message"));
         text![format!("~ {}: {} (", it.queue, describe(&it.queue)), messages, ")"]
     };
-    let mut notes: Vec<Text> = queues.iter().take(MAX_LISTED).map(line).collect();
+    let mut notes: Vec<Text> = queues.iter().take(MAX_LISTED).map(row).collect();
     if queues.len() > MAX_LISTED {
         notes.push(format!("and {} more", queues.len() - MAX_LISTED).into());
     }
@@ -69,13 +71,14 @@ pub(crate) fn recreate(
     effects.extend(describe_doomed(&doomed));
     effects.extend(differences(queues).into_iter().map(Text::from));
 
-    let (object, detail) = (count(queues.len(), noun), "keeps the messages and bindings");
+    let (object, detail) =
+        (count(queues.len(), noun), "disconnects clients, and keeps the messages and bindings");
     let mut step = Step::destroys(Danger::DisconnectsClients, verb, object, detail)
         .notes(notes)
         .effects(effects)
         .loses(losses)
         .action(Recreate::new(live, origin, requests, Goal::New));
-    step.detailed_notes = Some(queues.iter().map(line).collect());
+    step.detailed_notes = Some(queues.iter().map(row).collect());
     step.closes_connections = true;
     step
 }
@@ -91,12 +94,13 @@ pub(super) fn vhosts_of<'a>(queues: impl IntoIterator<Item = &'a QueueName>) -> 
 fn closure(inspection: &Inspection) -> Text {
     let vhosts = vhosts_of(inspection.queues.iter().map(|it| &it.queue));
     let length = format_duration(expected_length(&inspection.queues));
+    let connections = match inspection.connections {
+        0 => "; none are connected".to_owned(),
+        open => format!(", which closes {}", count(open, "connection")),
+    };
     text![
         format!("Clients are kept out of {vhosts} for about "),
-        Text::volatile(length),
-        ", and ",
-        Text::volatile(count(inspection.connections, "connection")),
-        " will be closed"
+        Text::volatile(length + &connections)
     ]
 }
 
@@ -105,8 +109,8 @@ fn expected_length(queues: &[Candidate]) -> Duration {
     let milliseconds = |it: &Candidate| {
         let messages = it.messages.unwrap_or_default();
         let (declaring, per_thousand) = match it.new_type {
-            QueueType::Quorum => (50, 200),
-            _ => (10, 150),
+            QueueType::Quorum => (50, 250),
+            _ => (6, 220),
         };
         let holding = if messages > 0 { 200 } else { 0 };
         declaring + holding + messages * per_thousand / 1000
@@ -148,7 +152,7 @@ fn differences(queues: &[Candidate]) -> Vec<String> {
 
     let mut lines = vec!["Delivery counts and redelivered flags start over".to_owned()];
     lines.extend(about(|it| it.changes_priorities).map(|names| {
-        format!("Messages keep their priority, but it will order them differently in {names}")
+        format!("Messages that have a priority keep it, but are ordered differently in {names}")
     }));
     lines.extend(about(|it| it.gets_delivery_limit).map(|names| {
         format!("Unless the file sets a delivery limit, an operator policy lifts it for {names}")

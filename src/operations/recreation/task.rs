@@ -28,11 +28,12 @@ const MAX_ATTEMPTS: u32 = 7;
 #[derive(Debug)]
 pub(super) struct Recreate {
     origin: Origin,
-    /// Empty for a recreation that an earlier run began.
     requests: Vec<Request>,
     goal: Goal,
     /// Any of them can continue the work.
     pods: Vec<String>,
+    /// An earlier run began the work.
+    is_resumed: bool,
 }
 
 /// What went wrong so far.
@@ -49,7 +50,11 @@ impl Recreate {
         if pods.is_empty() {
             pods.push(live.target().first_pod());
         }
-        Self { origin, requests, goal, pods }
+        Self { origin, requests, goal, pods, is_resumed: false }
+    }
+
+    pub(super) fn resuming(self) -> Self {
+        Self { is_resumed: true, ..self }
     }
 
     /// Waits up to `patience` for a broker that is down.
@@ -164,10 +169,8 @@ impl Task for Recreate {
         match self.reach(run, self.goal, run.plan.timeout) {
             Ok(Progress::Done(outcome)) => {
                 run.done_message = Some(self.summary(&outcome));
-                run.report.set(Recount {
-                    was_interrupted: self.requests.is_empty(),
-                    ..Recount::of(&outcome)
-                });
+                run.report
+                    .set(Recount { was_interrupted: self.is_resumed, ..Recount::of(&outcome) });
                 Ok(())
             }
             Ok(Progress::Refused { obstacles }) => {

@@ -7,7 +7,7 @@ use super::task::Recreate;
 use crate::context::Context;
 use crate::engine::{Danger, Loss, Step, Verb};
 use crate::live::Live;
-use crate::rabbitmq::recreation::{self, Goal, Unfinished};
+use crate::rabbitmq::recreation::{self, Goal, Request, Unfinished};
 use crate::text::plurals::{count, named};
 
 /// Asks the first broker that responds. Without one, nothing could be done about it anyway.
@@ -20,19 +20,21 @@ pub(crate) fn fetch(context: &Context, live: &Live) -> Result<Option<Unfinished>
     Ok(None)
 }
 
-pub(crate) fn finish(live: &Live, unfinished: &Unfinished) -> Step {
+/// `requests` are carried out instead if a watchdog has ended the recreation in the meantime.
+pub(crate) fn finish(live: &Live, unfinished: &Unfinished, requests: Vec<Request>) -> Step {
     let object = format!("recreating {}", count(unfinished.queues.len(), "queue"));
     let step = Step::changes(Verb::FINISH, object, "an earlier run was interrupted");
-    with_task(step, live, unfinished, Goal::New)
+    let task = Recreate::new(live, unfinished.origin, requests, Goal::New);
+    with_task(step, unfinished, task)
 }
 
 pub(crate) fn reverse(live: &Live, unfinished: &Unfinished) -> Step {
     let object = count(unfinished.queues.len(), "queue");
     let step = Step::changes(Verb::RESTORE, object, "as before, with the messages and bindings");
-    with_task(step, live, unfinished, Goal::Old)
+    with_task(step, unfinished, Recreate::new(live, unfinished.origin, Vec::new(), Goal::Old))
 }
 
-fn with_task(step: Step, live: &Live, unfinished: &Unfinished, goal: Goal) -> Step {
+fn with_task(step: Step, unfinished: &Unfinished, task: Recreate) -> Step {
     let names: Vec<String> = unfinished.queues.iter().map(ToString::to_string).collect();
     let vhosts = vhosts_of(&unfinished.queues);
 
@@ -40,7 +42,7 @@ fn with_task(step: Step, live: &Live, unfinished: &Unfinished, goal: Goal) -> St
     let mut step = step
         .notes([named(&names)])
         .loses(unfinished.holding_queues.iter().cloned().map(Loss::Queue))
-        .action(Recreate::new(live, unfinished.origin, Vec::new(), goal));
+        .action(task.resuming());
     if unfinished.keeps_clients_out {
         return step.effects([format!("Clients can connect to {vhosts} again afterward")]);
     }

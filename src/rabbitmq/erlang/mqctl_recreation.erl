@@ -184,7 +184,12 @@ save_bindings(#{queues := Entries, generation := Generation, limits := Limits} =
 run_stage(#{stage := checking, queues := Entries} = Record, Job) ->
     case mqctl_recreation_check:obstacles(Entries) of
         [] ->
-            Counted = [ Entry#{messages := total(map_get(name, Entry))} || Entry <- Entries ],
+            Empty = known_empty(Entries, index()),
+            Counted = [ case is_map_key(Name, Empty) of
+                            true -> Entry;
+                            false -> Entry#{messages := total(Name)}
+                        end
+                        || Entry <- Entries, Name <- [map_get(name, Entry)] ],
             run_stage(write(Record#{stage := emptying, queues := Counted}), Job);
         Obstacles ->
             finish(Record#{queues := []}, old),
@@ -214,7 +219,7 @@ run_stage(#{stage := filling, queues := Entries, generation := Generation} = Rec
       || Entry <- Entries, Holding <- holding_queues(map_get(name, Entry), Generation, Queues) ],
 
     %% A watchdog may have begun to fill the queues as they were.
-    case have_shapes(Entries, map_get(goal, Job)) orelse map_get(goal, Job) =:= whole of
+    case misfits(Entries, map_get(goal, Job)) =:= [] orelse map_get(goal, Job) =:= whole of
         true -> finish(Record, map_get(goal, Job));
         false -> run_stage(write(Record#{stage := emptying}), Job)
     end.
@@ -223,60 +228,65 @@ run_stage(#{stage := filling, queues := Entries, generation := Generation} = Rec
 %% Once a holding queue has some of the messages, the rest have to follow to keep their order.
 empty_all(#{queues := Entries, generation := Generation}, #{goal := Goal} = Job) ->
     Queues = index(),
-    Empty = fun(Name, Holding, Entry) ->
-                    is_map_key(Holding, Queues) orelse
-                    mqctl_shapes:declare(Holding, map_get(holding, Entry)),
-                    move_all(Name, Holding, Job)
-            end,
-    [ Empty(Name, Holding, Entry)
+    Empty = known_empty(Entries, Queues),
+    Misfits = maps:from_list([ {Name, true} || Name <- misfits(Entries, Goal) ]),
+    Move = fun(Name, Holding, Entry) ->
+                   is_map_key(Holding, Queues) orelse
+                   mqctl_shapes:declare(Holding, map_get(holding, Entry)),
+                   move_all(Name, Holding, Job)
+           end,
+    [ Move(Name, Holding, Entry)
       || Entry <- Entries,
          Name <- [map_get(name, Entry)],
+         is_map_key(Name, Queues) andalso not is_map_key(Name, Empty),
          Holding <- [mqctl_recreation_record:holding_name(Name, Generation)],
-         {ok, Queue} <- [maps:find(Name, Queues)],
-         is_map_key(Holding, Queues) orelse not has_shape(Queue, Entry, Goal),
+         is_map_key(Holding, Queues) orelse is_map_key(Name, Misfits),
          total(Name) > 0 ].
 
 
-has_shape(_Queue, _Entry, whole) -> true;
-has_shape(Queue, Entry, Goal) -> mqctl_shapes:fits(Queue, map_get(Goal, Entry)).
+known_empty(Entries, Queues) ->
+    Names = [ map_get(name, Entry) || Entry <- Entries ],
+    mqctl_recreation_check:known_empty(maps:values(maps:with(Names, Queues))).
+
+
+%% The names of the queues that are missing, or that don't have the goal's shape.
+misfits(Entries, whole) ->
+    [ map_get(name, Entry) || Entry <- Entries ] -- maps:keys(index());
+misfits(Entries, Goal) ->
+    Wanted = [ {map_get(name, Entry), map_get(Goal, Entry)} || Entry <- Entries ],
+    mqctl_shapes:misfits(Wanted, mqctl_queues:all()).
 
 
 swap_all(#{queues := Entries, generation := Generation}, #{goal := Goal} = Job) ->
     Queues = index(),
-    Swap = fun(Entry) -> is_due(Job) orelse swap(Entry, Queues, Generation, Goal) end,
-    in_parallel(Swap, Entries),
+    ByName = maps:from_list([ {map_get(name, Entry), Entry} || Entry <- Entries ]),
+    Pending = [ {map_get(Name, ByName), maps:get(Name, Queues, none)} || Name <- misfits(Entries, Goal) ],
+    in_parallel(swapper(Generation, Job), Pending),
 
     %% This broker may not know yet of a queue on another one.
-    HaveShapes = fun() -> have_shapes(Entries, Goal) andalso ok end,
+    HaveShapes = fun() -> misfits(Entries, Goal) =:= [] andalso ok end,
     HaveShapes() =:= ok orelse pause_if_due(Job),
     mqctl_errors:tolerate(fun() -> mqctl_errors:retry(HaveShapes, 20) end) =:= ok orelse
     mqctl_errors:fail("RabbitMQ did not give a queue the type, arguments or broker that it was declared with"),
 
-    in_parallel(fun(Entry) -> mqctl_bindings:restore(map_get(bindings, Entry)) end, Entries).
+    restore_bindings([ Binding || Entry <- Entries, Binding <- map_get(bindings, Entry) ]).
 
 
-have_shapes(Entries, Goal) ->
-    Queues = index(),
-    HasShape = fun(Entry) ->
-                       Queue = maps:get(map_get(name, Entry), Queues, none),
-                       Queue =/= none andalso has_shape(Queue, Entry, Goal)
-               end,
-    lists:all(HasShape, Entries).
+%% A fun takes all the variables around it to each worker, so these two are made apart.
+swapper(Generation, Job) ->
+    fun({Entry, Queue}) -> is_due(Job) orelse swap(Entry, Queue, Generation, map_get(goal, Job)) end.
 
 
-swap(Entry, Queues, Generation, Goal) ->
-    Name = map_get(name, Entry),
-    case maps:find(Name, Queues) of
-        error ->
-            declare(Entry, Goal);
-        {ok, Queue} ->
-            has_shape(Queue, Entry, Goal) orelse
-            begin
-                keep_exchanges(Entry, mqctl_recreation_record:holding_name(Name, Generation)),
-                delete_empty(Queue),
-                declare(Entry, Goal)
-            end
-    end.
+restore_bindings(Bindings) ->
+    in_parallel(fun(Binding) -> mqctl_bindings:restore([Binding]) end, Bindings).
+
+
+swap(Entry, none, _Generation, Goal) ->
+    declare(Entry, Goal);
+swap(Entry, Queue, Generation, Goal) ->
+    map_get(bindings, Entry) =:= [] orelse keep_exchanges(Entry, Generation),
+    delete_empty(Queue),
+    declare(Entry, Goal).
 
 
 declare(Entry, whole) -> declare(Entry, old);
@@ -284,7 +294,8 @@ declare(Entry, Goal) -> mqctl_shapes:declare(map_get(name, Entry), map_get(Goal,
 
 
 %% An auto-delete exchange goes with its last binding, so the holding queue stands in.
-keep_exchanges(Entry, Holding) ->
+keep_exchanges(Entry, Generation) ->
+    Holding = mqctl_recreation_record:holding_name(map_get(name, Entry), Generation),
     case mqctl_bindings:from_auto_delete(map_get(bindings, Entry), Holding) of
         [] ->
             ok;
@@ -297,9 +308,13 @@ keep_exchanges(Entry, Holding) ->
 
 %% A classic queue checks once more itself.
 delete_empty(Queue) ->
-    IsEmpty = element(1, mqctl_recreation_check:contents(amqqueue:get_name(Queue))) =:= 0,
-    case IsEmpty andalso
-         rabbit_amqqueue:delete(Queue, false, mqctl_queues:type(Queue) =:= classic, <<"mqctl">>) of
+    IsClassic = amqqueue:get_type(Queue) =:= rabbit_classic_queue,
+    IsEmpty =
+        case IsClassic of
+            true -> rabbit_amqqueue:info(Queue, [messages]) =:= [{messages, 0}];
+            false -> element(1, mqctl_recreation_check:contents(amqqueue:get_name(Queue))) =:= 0
+        end,
+    case IsEmpty andalso rabbit_amqqueue:delete(Queue, false, IsClassic, <<"mqctl">>) of
         {ok, _} -> ok;
         _ -> mqctl_errors:fail("`~ts` is not known to be empty", [mqctl_queues:title(Queue)])
     end.
@@ -357,7 +372,7 @@ near(Name, Work) ->
     {ok, Queue} = rabbit_amqqueue:lookup(Name),
     Home = amqqueue:qnode(Queue),
     Broker = hd([ Home || Home =/= node(), lists:member(Home, peers()) ] ++ [node()]),
-    case erpc:call(Broker, fun() -> mqctl_errors:attempt(Work) end, 180000) of
+    case erpc:call(Broker, for_own_process(Work), 180000) of
         {ok, Result} -> Result;
         {failed, Reason} -> mqctl_errors:fail("~ts", [Reason])
     end.
@@ -423,10 +438,25 @@ now_ms() ->
 
 %% Waits for all workers even if one fails, so that none of them outlives the lock.
 in_parallel(Work, Items) ->
-    Numbered = lists:zip(lists:seq(1, length(Items)), Items),
-    Shares = [ [ Item || {Position, Item} <- Numbered, Position rem 8 =:= Worker ]
-               || Worker <- lists:seq(0, 7) ],
-    Requests = [ erpc:send_request(node(), fun() -> mqctl_errors:attempt(fun() -> lists:foreach(Work, Share) end) end)
-                 || Share <- Shares, Share =/= [] ],
+    Requests = [ erpc:send_request(node(), for_share(Work, Share)) || Share <- split(Items, length(Items) div 16 + 1) ],
     Results = lists:map(fun erpc:receive_response/1, Requests),
     [ mqctl_errors:fail("~ts", [Reason]) || {failed, Reason} <- Results ].
+
+
+for_share(Work, Share) ->
+    for_own_process(fun() -> lists:foreach(Work, Share) end).
+
+
+split([], _Size) ->
+    [];
+split(Items, Size) ->
+    Share = lists:sublist(Items, Size),
+    [Share | split(lists:nthtail(length(Share), Items), Size)].
+
+
+%% The interpreter produces a lot of garbage, and is much faster with a large heap.
+for_own_process(Work) ->
+    fun() ->
+            process_flag(min_heap_size, 200000),
+            mqctl_errors:attempt(Work)
+    end.

@@ -1,7 +1,7 @@
 %% Finds out whether queues can be recreated without losing anything, and what clients will notice.
 -module(mqctl_recreation_check).
 
--export([inspect/1, entries/1, all_obstacles/1, obstacles/1, needs_delivery_limit/1, contents/1]).
+-export([inspect/1, entries/1, all_obstacles/1, obstacles/1, needs_delivery_limit/1, contents/1, known_empty/1]).
 
 %% A queue's `name`, its `old` and `new` shapes, and that of its `holding` queue.
 -type entry() :: map().
@@ -64,16 +64,21 @@ entries(Requests) ->
 
 describe(#{name := Name, old := Old, new := New} = Entry) ->
     [Before, After] = [ mqctl_shapes:preview(Name, Shape) || Shape <- [Old, New] ],
-    Priorities = fun(Shape) -> lists:keyfind(<<"x-max-priority">>, 1, map_get(arguments, Shape)) end,
     #{
       queue => names(Name),
       messages => element(1, contents(Name)),
       newType => map_get(type, New),
-      changesPriorities => Priorities(Old) =/= false andalso Priorities(Old) =/= Priorities(New),
+      changesPriorities => priorities(Old) =/= priorities(New),
       oldPolicy => policy_name(Before),
       newPolicy => policy_name(After),
       getsDeliveryLimit => needs_delivery_limit(Entry)
      }.
+
+
+%% Since RabbitMQ 4, every quorum queue has priorities of its own.
+priorities(#{type := quorum}) -> rabbit_misc:version() >= "4";
+priorities(#{arguments := Arguments}) ->
+    hd([ Highest || {<<"x-max-priority">>, _, Highest} <- Arguments ] ++ [false]).
 
 
 policy_name(Queue) ->
@@ -197,16 +202,29 @@ reached_by(Vhost, Exchange, Key) ->
 %% The obstacles that come and go with the messages. Only a check without clients is final.
 -spec obstacles([entry()]) -> [obstacle()].
 obstacles(Entries) ->
-    Sized = [ {Entry, contents(map_get(name, Entry))} || Entry <- Entries ],
-    Sources = dead_letter_sources(vhosts(Entries)),
+    Queues = queues_in(vhosts(Entries)),
+    Empty = known_empty(Queues),
+    Sized = [ {Entry, case is_map_key(Name, Empty) of true -> {0, 0}; false -> contents(Name) end}
+              || Entry <- Entries, Name <- [map_get(name, Entry)] ],
+    Sources = dead_letter_sources([ Queue || Queue <- Queues, not is_map_key(amqqueue:get_name(Queue), Empty) ]),
     OfQueues = [ obstacle(Name, Cause)
                  || {Entry, Size} <- Sized,
                     Name <- [map_get(name, Entry)],
+                    Size =/= {0, 0} orelse is_map_key(Name, Sources),
                     Cause <- lists:sublist(causes(Entry, Size) ++
                                            [ {deadLetters, element(4, Source)}
                                              || Source <- maps:get(Name, Sources, []), Source =/= Name ],
                                            1) ],
     OfQueues ++ lack_of_room([ {Entry, Size} || {Entry, {Count, _} = Size} <- Sized, is_integer(Count), Count > 0 ]).
+
+
+%% The names of the classic queues that say they have no messages. One call asks all of a broker's.
+-spec known_empty([tuple()]) -> #{tuple() => true}.
+known_empty(Queues) ->
+    Answers = [ mqctl_errors:or_else(fun() -> mqctl_contents:ask_classic(Broker, Queues, [messages]) end, [])
+                || Broker <- mqctl_versions:running_members() ],
+    Empty = {{'_', {ok, [{name, '$1'}, {messages, 0}]}}, [], [{{'$1', true}}]},
+    maps:from_list(mqctl_columns:match(lists:append(Answers), Empty)).
 
 
 %% All messages and their bytes, including the ones that consumers are about to return. Both are
@@ -260,9 +278,9 @@ lifetime(_OwnQueue) -> 3600000.
 
 
 %% For each queue, the queues with messages that can dead-letter into it.
-dead_letter_sources(Vhosts) ->
+dead_letter_sources(Queues) ->
     Starts = [ {Start, amqqueue:get_name(Queue)}
-               || Queue <- queues_in(Vhosts),
+               || Queue <- Queues,
                   has_setting(Queue, <<"dead-letter-exchange">>),
                   lists:member(mqctl_queues:type(Queue), [classic, quorum]),
                   element(1, contents(amqqueue:get_name(Queue))) =/= 0,

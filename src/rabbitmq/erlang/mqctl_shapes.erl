@@ -1,7 +1,7 @@
 %% A queue's shape is all that it's declared with, and what RabbitMQ can't change afterward.
 -module(mqctl_shapes).
 
--export([of_queue/1, requested/2, of_holding_queue/2, fits/2]).
+-export([of_queue/1, requested/2, of_holding_queue/2, fits/2, misfits/2]).
 -export([preview/2, declare/2, try_out/2]).
 
 %% Only a classic queue depends on its `broker`.
@@ -90,6 +90,35 @@ essentials(Shape) ->
       arguments := without_type(map_get(arguments, Shape)),
       broker := map_get(type, Shape) =:= classic andalso home(Shape)
      }.
+
+
+%% The names of the queues that are missing, or that weren't declared with exactly these shapes.
+%% For many queues, this is much faster than `fits`.
+-spec misfits([{name(), shape()}], [queue()]) -> [name()].
+misfits(Wanted, Queues) ->
+    Column = fun(Function) -> lists:map(fun amqqueue:Function/1, Queues) end,
+    Rows = lists:zip3(lists:zip3(Column(get_name), Column(get_type), Column(qnode)),
+                      lists:zip(Column(is_durable), Column(is_auto_delete)),
+                      Column(get_arguments)),
+    Row = fun(Module) -> {{'$1', Module, '$5'}, {'$2', '$3'}, '$4'} end,
+    Shape = fun(Type) ->
+                    {'$1', #{type => Type, durable => '$2', auto_delete => '$3', arguments => '$4', broker => '$5'}}
+            end,
+
+    %% The broker only counts for a classic queue, and only while it's a member.
+    Quorum = [{{'$1', '$2', '$3', '$4', quorum}}],
+    OnBroker = [{{'$1', '$2', '$3', '$4', '$5'}}],
+    Classic = [{{'$1', '$2', '$3', '$4', classic}}],
+    Members = maps:from_list([ {Broker, true} || Broker <- mqctl_versions:members() ]),
+    Match = fun(List, Clauses) -> ets:match_spec_run(List, ets:match_spec_compile(Clauses)) end,
+
+    Expected = Match(Wanted,
+                     [{Shape(quorum), [], Quorum},
+                      {Shape(classic), [{is_map_key, '$5', {const, Members}}], OnBroker},
+                      {Shape(classic), [], Classic}]),
+    Actual = Match(Rows, [{Row(rabbit_quorum_queue), [], Quorum}, {Row(rabbit_classic_queue), [], OnBroker}]) ++
+        Match(Rows, [{Row(rabbit_classic_queue), [], Classic}]),
+    [ element(1, Misfit) || Misfit <- Expected -- Actual ].
 
 
 %% A broker may have been forgotten since the shape was recorded.

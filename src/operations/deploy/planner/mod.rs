@@ -160,7 +160,7 @@ fn install(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Result<Deploy
         None => [removal, record, issue, phases.prepare].concat(),
     };
 
-    phases.resume = scaling.as_ref().and_then(ScaleInput::finish_carrying);
+    phases.resume = scale::finish_carrying(change, scaling.as_ref());
 
     // One backup is enough. The scale-down backup wins, because the final output refers to its
     // file. The one before a restart comes last, because it may be skipped.

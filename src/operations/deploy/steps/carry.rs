@@ -69,7 +69,8 @@ impl Carrying {
 
     /// Finishes what an interrupted scale-down began.
     pub(super) fn finish_step(&self, live: &Live) -> Option<Step> {
-        let mut step = unfinished::finish(live, self.inspection.unfinished.as_ref()?);
+        let left = self.inspection.unfinished.as_ref()?;
+        let mut step = unfinished::finish(live, left, requests(&self.destinations));
         step.carries = self.pods();
         Some(step)
     }

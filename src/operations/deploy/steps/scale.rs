@@ -18,11 +18,13 @@ use crate::operations::brokers::shutdown;
 use crate::operations::definitions::backup;
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::request::ChangeRequest;
+use crate::operations::recreation::unfinished;
 use crate::profile::Release;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::membership::{self, Placement};
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState, QueueType};
+use crate::rabbitmq::recreation::Origin;
 use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::text::plurals::{count, named};
 use crate::text::{Style, Text, mqctl, text};
@@ -97,6 +99,20 @@ fn require_only_scaling(
     let hint = Text::setting(format!("replicas: {}", input.live))
         .comment("in the profile; scale in a separate upgrade");
     Err(refusal(ErrorCode::NotWhole, message).hint(hint))
+}
+
+/// Finishes moving the queues of an interrupted scale-down, even if the profile no longer asks for
+/// one, because clients may be kept out until then.
+pub(crate) fn finish_carrying(
+    change: &ReleaseChange<'_>,
+    input: Option<&ScaleInput<'_>>,
+) -> Option<Step> {
+    if let Some(input) = input.filter(|input| input.removes_brokers()) {
+        return input.carrying.finish_step(change.state);
+    }
+
+    let left = change.statuses().find_map(|status| status.serving.as_ref()?.recreation.as_ref())?;
+    (left.origin == Origin::ScaleDown).then(|| unfinished::finish(change.state, left, Vec::new()))
 }
 
 /// The step that gives queues a member on each broker, if any might be missing.
@@ -279,10 +295,6 @@ impl ScaleInput<'_> {
         let Release { target, names, .. } = self.release;
         (self.loses_queues() || self.carrying.moves_queues())
             .then(|| backup::backup_step(target, &names.pods[0], self.backup.clone()))
-    }
-
-    pub(crate) fn finish_carrying(&self) -> Option<Step> {
-        self.carrying.finish_step(self.state)
     }
 
     /// The steps that take brokers out of the cluster before Helm removes their pods.
