@@ -7,6 +7,8 @@ use crate::live::state::chart_source::ChartSource;
 use crate::profile::Profile;
 use crate::text::mqctl;
 
+const SET_TYPE: &str = r#"set `"x-queue-type": "quorum"`"#;
+
 /// For a release without a profile, this starts with the way to get one.
 pub(crate) fn steps(profile: &Profile, state: &ClusterState, chart: Option<&ChartSource>) -> Fix {
     let Some(live) = &profile.discovered else { return steps_by_profile(profile) };
@@ -28,27 +30,30 @@ pub(crate) fn steps_by_profile(profile: &Profile) -> Fix {
         return Fix::operation(mqctl!["init", live.release]).then(in_new_profile(&live.release));
     }
     if profile.definitions.is_some() {
-        return edit_and_sync(name);
+        return edit_and_sync(name, format!("{SET_TYPE} in the definitions file"));
     }
 
     let path = profile.path.with_file_name(file_name(name));
-    create_file(name, &path.to_string_lossy()).then(edit_and_sync(name))
+    export(name, &path.to_string_lossy()).then(use_new_file(name))
 }
 
 fn in_new_profile(name: &str) -> Fix {
-    create_file(name, "PATH")
+    export(name, "PATH")
         .placeholder("PATH", format!("{} in the profile's directory", file_name(name)))
-        .then(edit_and_sync(name))
+        .then(use_new_file(name))
 }
 
-fn create_file(name: &str, path: &str) -> Fix {
+fn export(name: &str, path: &str) -> Fix {
     Fix::inspect(mqctl!["definitions", "export", name, "--file", path])
-        .then(Fix::edit_profile(format!("definitions: {}", file_name(name))))
 }
 
-fn edit_and_sync(name: &str) -> Fix {
-    Fix::manual(r#"set `"x-queue-type": "quorum"` in the definitions file"#)
-        .then(Fix::operation(mqctl!["definitions", "sync", name]))
+fn use_new_file(name: &str) -> Fix {
+    let setting = format!("definitions: {}", file_name(name));
+    edit_and_sync(name, format!("{SET_TYPE} in that file, and `{setting}` in the profile"))
+}
+
+fn edit_and_sync(name: &str, edit: String) -> Fix {
+    Fix::manual(edit).then(Fix::operation(mqctl!["definitions", "sync", name]))
 }
 
 fn file_name(name: &str) -> String {

@@ -95,7 +95,9 @@ fn call_function(
         }
 
         "mqctl_definitions:export" if cluster.has("recreation") => {
-            let refusal = Reply::failure("Error: some queues are still being recreated");
+            let refusal = Reply::failure(
+                "Error: some queues are still being recreated\ncommand terminated with exit code 70",
+            );
             return Some(Err(Reply { code: 70, ..refusal }));
         }
         "mqctl_definitions:export" => definitions(cluster, release),

@@ -246,6 +246,12 @@ impl StatusReport<'_> {
         // The broker table already shows which ones aren't ready.
         for problem in self.problems.iter().filter(|problem| problem.code != ErrorCode::NotReady) {
             facts.push(fact(Style::Bad.text("problem"), &problem.title));
+
+            // Only the brokers know of this one, so no row above has its commands.
+            let is_in_journal = self.state.unfinished(&self.release.profile).is_some();
+            if problem.code == ErrorCode::Unfinished && !is_in_journal {
+                facts.push(fact("", text![Style::Label.text("fix:"), " ", &problem.fix]));
+            }
         }
 
         if let Some(missing) = &self.queues.missing_copies {

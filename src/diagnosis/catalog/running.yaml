@@ -511,6 +511,18 @@
   source: rabbitmq-server, `rabbit_channel`
   example: 'delivery acknowledgement on channel 1 timed out. Timeout value used: 1800000 ms.'
 
+- cause: clients were refused while their virtual host was closed
+  code: CLIENT-REFUSED
+  origin: client
+  effect: harmless
+  explained_by: [VHOST-CLOSED, UNFINISHED]
+  patterns:
+    - 'access to vhost.*connection limit \(0\) is reached'
+  fix: let them reconnect; mqctl only closes a virtual host while it recreates queues
+  minor: true
+  source: rabbitmq-server, `rabbit_reader`
+  example: 'access to vhost ''/'' refused for user ''app'': connection limit (0) is reached'
+
 - cause: clients are hitting a connection limit
   code: CLIENT-REFUSED
   origin: client

@@ -114,7 +114,7 @@ fn the_plan_says_what_clients_will_notice() {
         "Recreate 1 queue",
         "(12 messages)",
         "Clients are kept out of virtual host `/` for about",
-        "2 connections will be closed",
+        "which closes 2 connections",
         "Delivery counts and redelivered flags start over",
         "an operator policy lifts it for `orders`",
         "with its old type or arguments will be refused",

@@ -222,7 +222,9 @@ fn rotation_applies_no_other_change_of_the_profile() {
 #[test]
 fn rotation_with_an_unreadable_manifest_needs_the_release_name_and_an_applied_profile() {
     let world = with_password_in_a_template();
-    let manifest = read_file(&world, "cluster/manifest");
+    let manifest = read_file(&world, "cluster/manifest")
+        .replace(&bitnami().manifest("prodmq"), &bitnami().manifest(MINE));
+    world.object("next", &json!({"manifest": manifest}));
     world.run(&UPGRADE).assert_exit(0);
     world.write("cluster/manifest", &format!("{manifest}---\na: b: c\n"));
 

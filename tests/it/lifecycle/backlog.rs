@@ -54,7 +54,7 @@ fn the_name_or_the_profile_accepts_the_loss_and_the_last_line_gives_it() {
     let world = with_backlog(&orders(&json!({})));
     world.profile("prodmq", &format!("{PROFILE}expendableQueues: [other]\n"));
     let refused = world.run(&RESTART).assert_exit(64);
-    let edit = refused.hint().rsplit('`').nth(1).unwrap();
+    let edit = refused.stderr.split('`').find(|it| it.starts_with("expendableQueues")).unwrap();
     world.profile("prodmq", &format!("{PROFILE}{edit}\n"));
 
     for run in [by_name, world.run(&RESTART)] {
@@ -179,7 +179,7 @@ fn another_broker_answers_if_the_first_cannot_be_asked() {
 #[test]
 fn the_suggested_pattern_never_covers_all_queues() {
     let run = with_backlog(&orders(&json!({"queue": ["/", "*"]}))).run(&RESTART).assert_exit(64);
-    assert!(run.hint().contains(r#"expendableQueues: ["?"]"#), "{run}");
+    assert!(run.stderr.contains(r#"expendableQueues: ["?"]"#), "{run}");
 }
 
 #[test]

@@ -487,7 +487,7 @@ fn upgrade_finishes_carrying_before_a_broker_leaves() {
     let run = world.run(&DOWN).assert_exit(0);
     let calls = recreation_calls(&run);
     assert_eq!(calls.len(), 1, "{run}");
-    assert_eq!((&calls[0]["goal"], &calls[0]["queues"]), (&json!("new"), &json!([])));
+    assert_eq!(calls[0]["goal"], "new");
     assert!(position(&run, ADVANCE) < position(&run, LEAVE), "{run}");
 }
 

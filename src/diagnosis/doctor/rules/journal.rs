@@ -4,6 +4,7 @@ use crate::context::operation::OperationKind;
 use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::diagnosis::health::journal::interrupted;
+use crate::diagnosis::health::recreation::unfinished_recreation;
 use crate::error::code::ErrorCode;
 use crate::live::state::{PodState, Unfinished};
 use crate::text::mqctl;
@@ -45,6 +46,19 @@ pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
 /// Source: the journal.
 pub(super) fn unfinished(snapshot: &Snapshot) -> Option<Finding> {
     explaining_operation(snapshot).filter(|it| it.kind != OperationKind::Recover).map(interrupted)
+}
+
+/// Symptom: clients are refused, or consumers don't get all messages.
+/// Cause: queues are being recreated, or that was interrupted.
+/// Source: the brokers' record of it.
+pub(super) fn recreation(snapshot: &Snapshot) -> Option<Finding> {
+    let left =
+        snapshot.running().find_map(|it| it.status()?.serving.as_ref()?.recreation.as_ref())?;
+    let finding = unfinished_recreation(left, &snapshot.profile.name);
+    Some(match snapshot.active_lease() {
+        Some(lease) => finding.evidence(format!("mqctl may still be working on it: {lease}")),
+        None => finding,
+    })
 }
 
 /// Symptom: the brokers may be running, but a command never got to its last steps.

@@ -84,6 +84,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Helm, Release(helm::other_owner)),
     (Layer::Helm, Release(helm::locked)),
     (Layer::Release, Verdict(&[ErrorCode::Journal, ErrorCode::GivenUp])),
+    (Layer::Release, Release(journal::recreation)),
     (Layer::Release, Release(journal::unfinished)),
     (Layer::Release, Release(journal::interrupted_recovery)),
     (Layer::Release, Release(operator::not_reconciled)),

@@ -36,7 +36,7 @@ impl Carrying {
         staying: &[String],
     ) -> Result<Self> {
         let profile = &live.release().profile.name;
-        let mut destinations = spread(cluster, staying);
+        let mut destinations = spread(cluster, staying, |_| true);
         let inspect =
             |destinations: &_| step::inspect(context, live, &staying[0], &requests(destinations));
         let mut inspection = inspect(&destinations)?;
@@ -52,7 +52,7 @@ impl Carrying {
             .filter_map(|it| Some((it.queue.clone()?, incurable(it.cause)?)))
             .collect();
         if !lost.is_empty() {
-            destinations.retain(|queue, _| !lost.contains_key(queue));
+            destinations = spread(cluster, staying, |queue| !lost.contains_key(queue));
             inspection = inspect(&destinations)?;
         }
         if !inspection.obstacles.is_empty() {
@@ -112,7 +112,11 @@ fn requests(destinations: &BTreeMap<QueueName, String>) -> Vec<Request> {
 }
 
 /// Gives each classic queue of a leaving broker to the remaining one that has the fewest.
-fn spread(cluster: &ClusterQueues, staying: &[String]) -> BTreeMap<QueueName, String> {
+fn spread(
+    cluster: &ClusterQueues,
+    staying: &[String],
+    can_move: impl Fn(&QueueName) -> bool,
+) -> BTreeMap<QueueName, String> {
     let remaining = cluster.brokers.iter().filter(|broker| staying.contains(&pod_of(broker)));
     let mut loads: BTreeMap<&String, usize> = remaining.map(|broker| (broker, 0)).collect();
 
@@ -125,7 +129,7 @@ fn spread(cluster: &ClusterQueues, staying: &[String]) -> BTreeMap<QueueName, St
     }
 
     let mut destinations = BTreeMap::new();
-    for queue in homeless {
+    for queue in homeless.into_iter().filter(can_move) {
         if let Some((broker, load)) = loads.iter_mut().min_by_key(|(_, load)| **load) {
             *load += 1;
             destinations.insert(queue, (*broker).clone());
@@ -157,8 +161,11 @@ mod tests {
         ];
         let cluster = json!({"brokers": brokers, "running": brokers, "silent": [], "stoppedVhosts": [], "queues": queues});
 
-        let destinations =
-            spread(&serde_json::from_value(cluster).unwrap(), &["q-0".into(), "q-1".into()]);
+        let destinations = spread(
+            &serde_json::from_value(cluster).unwrap(),
+            &["q-0".into(), "q-1".into()],
+            |_| true,
+        );
         let pods: Vec<String> = destinations.values().map(|broker| pod_of(broker)).collect();
         assert_eq!(pods, ["q-1", "q-1", "q-0", "q-1"]);
     }

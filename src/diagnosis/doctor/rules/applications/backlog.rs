@@ -25,7 +25,7 @@ const MAX_DELAY: u64 = 3_600_000;
 /// Source: RabbitMQ documentation, Consumers.
 pub(crate) fn no_consumer(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
     let messages = unconsumed(snapshot, queue, MANY)?;
-    if !dead_letter_sources(snapshot, queue).is_empty() {
+    if !dead_letter_sources(snapshot, queue).is_empty() || is_holding_queue(snapshot, queue) {
         return None;
     }
 
@@ -39,6 +39,13 @@ pub(crate) fn no_consumer(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<F
         .evidence_lines((!is_urgent).then_some("that's normal if its consumers run on a schedule"))
         .fix(Fix::manual("start its consumers if they should be running").then(Fix::inspect(show)));
     Some(finding)
+}
+
+/// The unfinished recreation has a finding of its own.
+fn is_holding_queue(snapshot: &Snapshot, queue: &QueueTraffic) -> bool {
+    let mut recreations =
+        snapshot.running().filter_map(|it| it.status()?.serving.as_ref()?.recreation.as_ref());
+    recreations.any(|it| it.holding_queues.contains(&queue.id))
 }
 
 /// Symptom: a dead-letter queue fills the volume.

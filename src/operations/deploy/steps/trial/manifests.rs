@@ -85,7 +85,10 @@ impl Revision {
     /// # Errors
     /// A field has the wrong type. The error omits serde's message, which could quote a secret.
     pub(super) fn pod(&self) -> Result<PodSpec> {
-        objects::parse(&self.spec.json).ok().context("a field of its pod has an unexpected type")
+        let spec: Option<PodSpec> = objects::parse(&self.spec.json)
+            .ok()
+            .context("a field of its pod has an unexpected type")?;
+        Ok(spec.unwrap_or_default())
     }
 
     /// The fields that decide which nodes may run the pod.
