@@ -125,8 +125,12 @@ pub(super) fn in_queue(queue: &Value, default_type: &str, is_export: bool) -> Ve
         Some(Fault::new(Weight::Misread, path, text))
     };
 
+    // An export's `type` stays behind when someone converts the queue by its argument.
+    let is_as_exported =
+        is_export && queue["type"] == "classic" && matches!(declared, None | Some("quorum"));
+
     let mut faults = Vec::new();
-    if !(is_export && declared.is_none() && queue["type"] == "classic") {
+    if !is_as_exported {
         faults.extend(other_type("type".to_owned(), &queue["type"]));
     }
 
@@ -239,4 +243,16 @@ fn near_miss(key: &str, real: impl Iterator<Item = &'static str>) -> Option<&'st
     };
     let close = real.filter_map(|real| Some((distance(real).filter(|edits| *edits <= 1)?, real)));
     close.min().map(|(_, real)| real)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exported_queue_can_be_converted_by_its_argument_alone() {
+        let queue = |kind, argument| serde_json::json!({"name": "q", "type": kind, "arguments": {"x-queue-type": argument}});
+        assert!(in_queue(&queue("classic", "quorum"), "classic", true).is_empty());
+        assert_eq!(in_queue(&queue("quorum", "classic"), "classic", true).len(), 1);
+    }
 }

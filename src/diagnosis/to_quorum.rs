@@ -7,7 +7,8 @@ use crate::live::state::chart_source::ChartSource;
 use crate::profile::Profile;
 use crate::text::mqctl;
 
-const SET_TYPE: &str = r#"set `"x-queue-type": "quorum"`"#;
+const SET_TYPE: &str =
+    r#"add `"x-queue-type": "quorum"` to its arguments in your applications and"#;
 
 /// For a release without a profile, this starts with the way to get one.
 pub(crate) fn steps(profile: &Profile, state: &ClusterState, chart: Option<&ChartSource>) -> Fix {
@@ -49,7 +50,7 @@ fn export(name: &str, path: &str) -> Fix {
 
 fn use_new_file(name: &str) -> Fix {
     let setting = format!("definitions: {}", file_name(name));
-    edit_and_sync(name, format!("{SET_TYPE} in that file, and `{setting}` in the profile"))
+    edit_and_sync(name, format!("{SET_TYPE} in that file, and set `{setting}` in the profile"))
 }
 
 fn edit_and_sync(name: &str, edit: String) -> Fix {
