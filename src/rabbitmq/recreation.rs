@@ -126,7 +126,8 @@ pub(crate) struct Obstacle {
     pub(crate) cause: Cause,
     /// `None` if it applies to all of them.
     pub(crate) queue: Option<QueueName>,
-    /// The name of a shovel, an exchange, a queue, a setting or a broker, or RabbitMQ's own reason.
+    /// The name of a shovel, an exchange, a queue, a setting or a broker; a number of queues; or
+    /// RabbitMQ's own reason.
     pub(crate) detail: Option<String>,
     /// The disk space that is missing.
     pub(crate) bytes: Option<u64>,
@@ -148,6 +149,7 @@ pub(crate) enum Cause {
     NewSetting,
     HoldingSetting,
     OperatorPolicy,
+    QueueLimit,
     Alarm,
     Disk,
     Declaration,

@@ -89,7 +89,11 @@ fn can_get_release_name(context: &Context, live: &Live) -> bool {
 fn depends_on_policies(cause: Cause) -> bool {
     matches!(
         cause,
-        Cause::OldSetting | Cause::NewSetting | Cause::HoldingSetting | Cause::OperatorPolicy
+        Cause::OldSetting
+            | Cause::NewSetting
+            | Cause::HoldingSetting
+            | Cause::OperatorPolicy
+            | Cause::QueueLimit
     )
 }
 

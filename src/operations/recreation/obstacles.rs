@@ -63,6 +63,9 @@ fn reason(obstacle: &Obstacle) -> String {
         Cause::OperatorPolicy => {
             format!("{queue} would drop a message after 20 deliveries, and has an operator policy")
         }
+        Cause::QueueLimit => {
+            format!("the virtual host of {queue} has no room for {detail} more under `max-queues`")
+        }
         Cause::Alarm => "a memory or disk alarm is blocking all publishers".to_owned(),
         Cause::Disk => format!(
             "`{}` needs {} more disk space for the messages",
@@ -88,6 +91,7 @@ fn cure(obstacle: &Obstacle, profile: &str) -> Text {
             format!("keep the policy from matching `mqctl.holding.*`, or {DRAIN}").into()
         }
         Cause::OperatorPolicy => "set its `delivery-limit` in the definitions file".into(),
+        Cause::QueueLimit => "raise that limit for now".into(),
         Cause::Disk => format!("raise `storage.size` in an upgrade of its own, or {DRAIN}").into(),
         Cause::Declaration => "correct the definitions file".into(),
     }

@@ -113,13 +113,14 @@ impl Recreate {
 
     /// Tries to end the closure, and says in which state the failure has left the queues.
     fn give_up(&self, run: &mut Execution<'_>, error: &anyhow::Error) -> Failure {
-        let is_interrupted = kind_of(error) == ErrorKind::Interrupted;
-        let settled = if is_interrupted {
-            None
-        } else {
-            self.reach(run, Goal::Whole, Duration::from_secs(5)).ok()
-        };
+        let abandon = mqctl!["abandon", run.plan.profile_name()].comment("goes back");
+        if kind_of(error) == ErrorKind::Interrupted {
+            return Failure::new(ErrorKind::Interrupted, "interrupted")
+                .hint("run the same command again to finish; otherwise clients are kept out for about another minute")
+                .hint(abandon);
+        }
 
+        let settled = self.reach(run, Goal::Whole, Duration::from_secs(5)).ok();
         let state = match settled {
             Some(Progress::Done(outcome)) if !outcome.is_unfinished => {
                 run.report.set(Recount::of(&outcome));
@@ -138,7 +139,7 @@ impl Recreate {
         Failure::new(kind_of(error), format!("{error:#}; {state}"))
             .code(code)
             .hint("run the same command again to finish")
-            .hint(mqctl!["abandon", run.plan.profile_name()].comment("goes back"))
+            .hint(abandon)
     }
 
     fn summary(&self, outcome: &Outcome) -> String {

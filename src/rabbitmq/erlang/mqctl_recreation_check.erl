@@ -215,7 +215,7 @@ obstacles(Entries) ->
                                            [ {deadLetters, element(4, Source)}
                                              || Source <- maps:get(Name, Sources, []), Source =/= Name ],
                                            1) ],
-    OfQueues ++ lack_of_room([ {Entry, Size} || {Entry, {Count, _} = Size} <- Sized, is_integer(Count), Count > 0 ]).
+    OfQueues ++ lack_of_slots(Sized) ++ lack_of_room([ {Entry, Size} || {Entry, {Count, _} = Size} <- Sized, is_integer(Count), Count > 0 ]).
 
 
 %% The names of the classic queues that say they have no messages. One call asks all of a broker's.
@@ -291,6 +291,17 @@ dead_letter_sources(Queues) ->
                           || {{Vhost, Exchange, Key}, Sources} <- maps:to_list(mqctl_columns:group(Starts)),
                              Target <- reached_by(Vhost, Exchange, Key),
                              Source <- lists:sublist(Sources, 2) ]).
+
+
+%% Each queue with messages needs a holding queue, and a trial needs one queue before that.
+lack_of_slots(Sized) ->
+    ByVhost = mqctl_columns:group([ {element(2, Name), {Name, Size}}
+                                    || {Entry, Size} <- Sized, Name <- [map_get(name, Entry)] ]),
+    [ obstacle(Name, {queueLimit, integer_to_binary(Needed)})
+      || {Vhost, Queues} <- maps:to_list(ByVhost),
+         Needed <- [max(1, length([ Name || {Name, Size} <- Queues, Size =/= {0, 0} ]))],
+         rabbit_vhost_limit:would_exceed_queue_limit(Needed, Vhost) =/= false,
+         {Name, _} <- Queues ].
 
 
 %% A broker may keep both the holding queue's and the new queue's files for a while.

@@ -96,4 +96,10 @@ fn refusals(world: &mut World) {
     }
     assert_eq!(broker.empty("replicated").len(), MESSAGES);
     assert_eq!(broker.read_stream("events", MESSAGES).len(), MESSAGES);
+
+    write_file(world, &[entry("inbox", "classic", json!({"x-max-length": 1000}))]);
+    world.namespace.shell("mq-0", r#"rabbitmqctl set_vhost_limits '{"max-queues": 1}'"#);
+    assert!(world.mqctl(&SYNC).expect(3).everything().contains("no room for 1 more"));
+    world.namespace.shell("mq-0", "rabbitmqctl clear_vhost_limits");
+    world.mqctl(&SYNC).expect(0).assert_stderr(&["Recreated 1 queue"]);
 }
