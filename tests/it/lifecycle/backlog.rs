@@ -41,7 +41,10 @@ fn the_refusal_names_the_queues_and_the_ways_to_lose_nothing() {
     error: this can lose messages and needs confirmation, but mqctl is not running interactively; nothing was changed
       it would lose 107 transient messages (100 in `orders`, 7 in `a\nerror: forged`)
       it would lose up to 20 delayed messages in `retry`, if they come due while their target is down
-    hint: to lose nothing, drain the backlog, publish as persistent to a durable queue, or use a quorum queue; make each delay queue a quorum queue with `dead-letter-strategy: at-least-once` and `overflow: reject-publish`, and its exchange and target durable; if the messages are expendable, add `expendableQueues: ["a\nerror: forged", "orders", "retry"]` to the profile; to convert a queue: mqctl definitions export prodmq --file profiles/prodmq.definitions.json, then: definitions: prodmq.definitions.json   # in the profile, then: set `"x-queue-type": "quorum"` in the definitions file, then: mqctl definitions sync prodmq
+    hint: to lose nothing, drain the backlog, publish as persistent to a durable queue, or use a quorum queue; make each delay queue a quorum queue with `dead-letter-strategy: at-least-once` and `overflow: reject-publish`, and its exchange and target durable; if the messages are expendable, add `expendableQueues: ["a\nerror: forged", "orders", "retry"]` to the profile; to convert a queue:
+          mqctl definitions export prodmq --file profiles/prodmq.definitions.json
+          then: add `"x-queue-type": "quorum"` to its arguments in your applications and in that file, and set `definitions: prodmq.definitions.json` in the profile, then:
+          mqctl definitions sync prodmq
     hint: review the plan with --dry-run, then confirm with --confirm prodmq
     see: mqctl explain CONSENT
     "#);
