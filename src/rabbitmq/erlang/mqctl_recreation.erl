@@ -153,10 +153,11 @@ work(Record, Goal) ->
 
 %% Without all brokers, a queue that can't be found may still exist.
 stopped_broker() ->
-    lists:sublist([ Broker
-                    || Broker <- mqctl_versions:members(),
-                       (catch erpc:call(Broker, rabbit, is_running, [], 5000)) =/= true ],
-                  1).
+    IsRunning = fun(Broker) ->
+                        Ask = fun() -> erpc:call(Broker, rabbit, is_running, [], 5000) end,
+                        mqctl_errors:or_else(Ask, false)
+                end,
+    lists:sublist([ Broker || Broker <- mqctl_versions:members(), not IsRunning(Broker) ], 1).
 
 
 keep_clients_out(#{limits := none, queues := Entries} = Record) ->
