@@ -104,7 +104,7 @@ fn closure(inspection: &Inspection) -> Text {
     ]
 }
 
-/// The rates are those of `benches/recreate`, rounded down.
+/// The rates are rough measurements with one broker on two cores.
 fn expected_length(queues: &[Candidate]) -> Duration {
     let milliseconds = |it: &Candidate| {
         let messages = it.messages.unwrap_or_default();
