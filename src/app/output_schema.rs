@@ -13,7 +13,7 @@ use crate::commands::{
 use crate::diagnosis::health::unknown::Unreadable;
 use crate::engine::report::ReportSection;
 use crate::ui::document::{Document, Envelope};
-use crate::{engine, live, operations, ui};
+use crate::{engine, operations, ui};
 
 const DOCUMENTS: &[fn(&mut SchemaGenerator) -> Schema] = &[
     document::<backup::list::BackupList>,
@@ -51,7 +51,7 @@ const DOCUMENTS: &[fn(&mut SchemaGenerator) -> Schema] = &[
 ];
 
 const REPORT_SECTIONS: &[fn(&mut SchemaGenerator) -> Field] = &[
-    section::<live::state::backup::BackupRecord>,
+    section::<operations::backup::create::tasks::CreatedBackup>,
     section::<operations::recovery::queues::check::Recovered<'_>>,
     section::<operations::expose::external_address::TestedService>,
     section::<queues::move_messages::task::MoveCount>,

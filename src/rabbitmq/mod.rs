@@ -302,6 +302,12 @@ pub struct BrokerUser {
 }
 
 impl BrokerStatus {
+    /// Whether the broker is known to accept connections from one of these pods.
+    pub(crate) fn has_open_fence(&self, given_up: &[String]) -> bool {
+        let Some(fenced) = &self.fenced else { return false };
+        !given_up.iter().all(|pod| fenced.iter().any(|broker| pod_of(broker) == *pod))
+    }
+
     /// `None` unless the broker has booted, and so has written its version's format to its volume.
     pub(crate) fn version_and_flags(&self) -> Option<versions::BrokerVersion<'_>> {
         let version = self.version.as_deref().filter(|_| self.running == Some(true))?;

@@ -26,7 +26,7 @@ use crate::ui::output;
 ///
 /// Stops and copies one broker at a time, so quorum queues and streams stay available. That
 /// broker's classic queues are unavailable in the meantime. The release must be healthy, apart from
-/// disk or memory alarms.
+/// disk or memory alarms. After you give up on brokers, this stops and copies the survivors.
 ///
 /// Stopping a broker loses its transient messages. If any are waiting, the backup needs the release
 /// name, unless the profile lists their queues under `expendableQueues`.

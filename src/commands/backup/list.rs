@@ -45,7 +45,11 @@ struct Summary {
     namespace: String,
     time: Timestamp,
     version: String,
+    /// How many brokers have a copy in the backup.
     brokers: usize,
+    /// The brokers that the backup lacks, because they had been given up.
+    #[serde(rename = "givenUp")]
+    given_up: Vec<String>,
     bytes: u64,
     messages: u64,
     cold: bool,
@@ -66,7 +70,10 @@ fn summarize(backups: &[Backup]) -> Vec<Summary> {
         }
     }
 
-    let protection = |backup: &Backup| Protection::find(&backup.entry, &entries, &losses);
+    let protection = |Backup { entry, .. }: &Backup| {
+        let newest = backups.iter().find(|other| other.entry.has_same_origin(entry))?;
+        Protection::find(entry, backups, &losses, newest.manifest.is_whole())
+    };
     backups.iter().map(|backup| Summary::new(backup, protection(backup))).collect()
 }
 
@@ -76,6 +83,7 @@ impl Summary {
             time: manifest.began,
             version: manifest.newest().version.clone(),
             brokers: manifest.copies.len(),
+            given_up: manifest.given_up.clone(),
             bytes: manifest.bytes(),
             messages: manifest.messages(),
             cold: manifest.is_cold,
@@ -105,6 +113,8 @@ pub(super) fn run(args: &BackupListArgs, context: &Context) -> Result<ExitCode> 
     }
 
     let exit_code = if unreadable == 0 { ExitCode::Success } else { ExitCode::Failed };
+    let gap = |it: &Backup| Some(format!("{} {}.", it.entry.id, it.manifest.describe_gap()?));
+    let mut notes: Vec<String> = backups.iter().filter_map(gap).collect();
     let backups = summarize(&backups);
     if context.json() {
         output::print_json(BackupList { repository: repository.to_string(), backups });
@@ -126,10 +136,10 @@ pub(super) fn run(args: &BackupListArgs, context: &Context) -> Result<ExitCode> 
     }
 
     let kept = backups.iter().filter_map(|backup| Some((&backup.id, backup.kept.as_ref()?)));
-    let kept: Vec<String> = kept.map(|(id, reason)| format!("Keeping {id}, {reason}.")).collect();
-    if !kept.is_empty() {
+    notes.extend(kept.map(|(id, reason)| format!("Keeping {id}, {reason}.")));
+    if !notes.is_empty() {
         page.blank();
-        page.lines(kept);
+        page.lines(notes);
     }
     output::print_result(page);
     Ok(exit_code)

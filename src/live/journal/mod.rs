@@ -148,8 +148,10 @@ impl Journal {
 
     /// The saved StatefulSet, if any, that unfinished operations must restore.
     pub(crate) fn stateful_set(&self) -> Option<&SavedStatefulSet> {
-        let from_recovery = self.recovery.as_ref().map(|recovery| &recovery.stateful_set);
-        from_recovery.or(self.saved_stateful_set.as_ref())
+        // A recovery's copy is for the time after a hold, so it lacks any gate that mqctl added.
+        let saved = self.saved_stateful_set.as_ref();
+        let recovery = self.recovery.as_ref().filter(|it| !it.is_serving || saved.is_none());
+        recovery.map(|recovery| &recovery.stateful_set).filter(|it| it.has_template()).or(saved)
     }
 
     fn stateful_sets(&self) -> impl Iterator<Item = &SavedStatefulSet> {

@@ -26,12 +26,32 @@ impl SavedStatefulSet {
         &self.0
     }
 
+    pub(crate) fn has_gate(&self) -> bool {
+        objects::parse::<StatefulSet>(&self.0)
+            .is_ok_and(|it| it.spec.template.spec.has_start_gate())
+    }
+
     pub(crate) fn name(&self) -> &str {
         objects::name(&self.0)
     }
 
     pub(crate) fn replicas(&self) -> Option<u32> {
         objects::parse::<StatefulSet>(&self.0).ok()?.spec.replicas
+    }
+
+    /// Only then can the copy be applied.
+    pub(crate) fn has_template(&self) -> bool {
+        self.0["spec"].get("template").is_some()
+    }
+
+    /// Keeps only the name and the size, of a copy that nothing vouches for.
+    pub(super) fn drop_template(&mut self) {
+        self.0 = json!({
+            "apiVersion": "apps/v1",
+            "kind": "StatefulSet",
+            "metadata": {"name": self.name()},
+            "spec": {"replicas": self.replicas()},
+        });
     }
 
     /// Copies the fields that operations never change from the live StatefulSet. Otherwise a forged

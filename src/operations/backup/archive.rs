@@ -125,7 +125,7 @@ pub(crate) fn verify_checksums(run: &Execution<'_>, backup: &Backup) -> Result<(
 #[derive(Debug)]
 pub(crate) struct Unpack {
     pub(crate) backup: Arc<Backup>,
-    pub(crate) ordinal: usize,
+    pub(crate) index: usize,
     pub(crate) mount: Mount,
 }
 
@@ -137,7 +137,7 @@ impl Unpack {
     }
 
     fn copy(&self) -> &BrokerCopy {
-        &self.backup.manifest.copies[self.ordinal]
+        &self.backup.manifest.copies[self.index]
     }
 
     fn script(&self, target: &Target) -> Restartable {
@@ -145,8 +145,8 @@ impl Unpack {
         // Its peers were running when this broker stopped, so Mnesia would wait for their tables,
         // even though those copies are older.
         let force_load =
-            (self.ordinal == 0 && !copy.khepri && !self.backup.manifest.is_cold).to_string();
-        let held = Holds::new(&self.backup.manifest).dirs(self.ordinal).join(" ");
+            (self.index == 0 && !copy.khepri && !self.backup.manifest.is_cold).to_string();
+        let held = Holds::new(&self.backup.manifest).dirs(self.index).join(" ");
         let reset = expiring::must_reset_countdowns(&self.backup.manifest, copy).to_string();
 
         let mut words = vec![copy.sha256.as_str(), &copy.dir, &force_load, &reset, &held];

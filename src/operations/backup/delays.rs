@@ -91,8 +91,8 @@ impl<'a> Holds<'a> {
     }
 
     /// The held virtual hosts' directories in this broker's message store.
-    pub(super) fn dirs(&self, ordinal: usize) -> Vec<&'a str> {
-        let dirs = &self.manifest.copies[ordinal].vhost_dirs;
+    pub(super) fn dirs(&self, index: usize) -> Vec<&'a str> {
+        let dirs = &self.manifest.copies[index].vhost_dirs;
         self.vhosts.keys().map(|vhost| dirs[*vhost].as_str()).collect()
     }
 

@@ -25,7 +25,10 @@ use crate::text::printable::is_harmless;
 use crate::ui::output::format_bytes;
 
 /// Any change to the shape of the manifest or the attachments needs a new number.
-pub(crate) const FORMAT: u32 = 2;
+pub(crate) const FORMAT: u32 = 3;
+/// The same shape without `givenUp`. A backup of all brokers keeps this number, so that an earlier
+/// mqctl, such as a scheduled job's, can still restore and prune it.
+pub(crate) const WHOLE_FORMAT: u32 = 2;
 
 const DAMAGED: &str = "the file is damaged";
 
@@ -63,8 +66,11 @@ pub struct Manifest {
     pub(crate) username: String,
     pub(crate) password_fingerprint: Option<String>,
     pub(crate) lineage: Lineage,
-    /// Indexed by ordinal, so the newest copy comes first. Never empty.
+    /// Sorted by ordinal, so the newest copy comes first. Never empty.
     pub(crate) copies: Vec<BrokerCopy>,
+    /// The pods that have no copy, because the cluster had gone on without their brokers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) given_up: Vec<String>,
     pub(crate) queues: Vec<CountedQueue>,
     /// The queues' dead-letter routes, by ID.
     pub(crate) routes: BTreeMap<String, Route>,
@@ -153,7 +159,7 @@ impl Manifest {
             "it was written by a newer mqctl (format {format}; this one reads {FORMAT})"
         );
 
-        let manifest: Self = if format == FORMAT {
+        let manifest: Self = if format >= WHOLE_FORMAT {
             serde_json::from_str(text).context(DAMAGED)?
         } else {
             let mut fields = serde_json::from_str(text).context(DAMAGED)?;
@@ -175,8 +181,9 @@ impl Manifest {
 
         first_invalid([
             ("format", self.format > 0),
-            ("attachmentsSha256", self.attachments_sha256.is_some() || self.format < FORMAT),
+            ("attachmentsSha256", self.attachments_sha256.is_some() || self.format < WHOLE_FORMAT),
             ("copies", (1..=MAX_BROKERS as usize).contains(&brokers) && pods.len() == brokers),
+            ("givenUp", self.is_whole() || self.has_valid_given_up()),
             ("image", is_word(&self.image, "/:@")),
             ("pullSecrets", self.pull_secrets.iter().all(|name| is_dns_name(name))),
             ("rehearsalOf", self.rehearsal_of.as_deref().is_none_or(is_dns_label)),
@@ -186,6 +193,15 @@ impl Manifest {
             ("username", self.username.chars().all(is_harmless)),
             ("queues", self.queues.iter().all(|queue| queue.messages < MAX_NUMBER)),
         ])
+    }
+
+    fn has_valid_given_up(&self) -> bool {
+        let pods: BTreeSet<String> = self.pods().into_iter().chain(self.given_up.clone()).collect();
+        self.format > WHOLE_FORMAT
+            && self.is_cold
+            && pods.len() == self.size()
+            && pods.len() <= MAX_BROKERS as usize
+            && self.given_up.iter().all(|pod| is_dns_name(pod))
     }
 
     /// The `resources` of a container, without devices or anything else that the file may ask for.
@@ -206,15 +222,39 @@ impl Manifest {
         &self.copies[0]
     }
 
+    /// The number of brokers in the release, including those that were given up.
+    pub(crate) fn size(&self) -> usize {
+        self.copies.len() + self.given_up.len()
+    }
+
+    /// Whether every broker of the release has a copy.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.given_up.is_empty()
+    }
+
+    /// Such as "lacks mq-1, mq-2, which were given up". `None` if every broker has a copy.
+    pub(crate) fn describe_gap(&self) -> Option<String> {
+        let verb = if self.given_up.len() == 1 { "was" } else { "were" };
+        (!self.is_whole())
+            .then(|| format!("lacks {}, which {verb} given up", self.given_up.join(", ")))
+    }
+
+    /// The pods that have a copy.
     pub(crate) fn pods(&self) -> Vec<String> {
         self.copies.iter().map(|copy| copy.pod.clone()).collect()
+    }
+
+    /// The ordinal of each copy's pod, which differs from its index after a gap.
+    pub(crate) fn ordinals(&self) -> Vec<usize> {
+        let is_gap = |it: &usize| self.given_up.iter().any(|pod| pod.ends_with(&format!("-{it}")));
+        (0..self.size()).filter(|ordinal| !is_gap(ordinal)).collect()
     }
 
     pub(crate) fn bytes(&self) -> u64 {
         self.copies.iter().map(|copy| copy.bytes).sum()
     }
 
-    /// The ordinal of the copy that determines this queue's state after a rolling backup is
+    /// The index of the copy that determines this queue's state after a rolling backup is
     /// restored. That's the newest copy, except for streams, where any majority of members can
     /// elect the writer.
     pub(crate) fn deciding_copy(&self, queue: &CountedQueue) -> Option<usize> {
@@ -232,7 +272,10 @@ impl Manifest {
 
     /// `3 brokers · 1.2Gi · 208,557 messages`
     pub fn summary(&self) -> String {
-        let brokers = count(self.copies.len(), "broker");
+        let mut brokers = count(self.size(), "broker");
+        if !self.is_whole() {
+            brokers = format!("{} of {brokers}", self.copies.len());
+        }
         format!(
             "{brokers} · {} · {}",
             format_bytes(self.bytes()),

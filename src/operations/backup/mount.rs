@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
+use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::backup::BrokerCopy;
 use crate::system::process::{CommandSpec, Retry, StdinPart, pod_shell};
@@ -26,6 +27,12 @@ impl Mount {
     pub(super) fn exec(&self, target: &Target, flags: &[&str], words: &[&str]) -> CommandSpec {
         let place = [self.pod.as_str(), "--container", &self.container, "--"];
         kubectl::call(target, &[&["exec"], flags, &place, words].concat())
+    }
+
+    /// The script must be quick, and safe to run twice.
+    pub(crate) fn run_script(&self, target: &Target, script: String) -> Op {
+        let script = vec![StdinPart::hidden("script", script)];
+        Op::in_pod(kubectl::exec_script(target, &self.pod, &self.container, script))
     }
 
     /// Fails if the image can't copy volumes. Run it before stopping a broker.

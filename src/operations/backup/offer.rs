@@ -1,15 +1,20 @@
 //! Suggests a backup or a restore in other commands' plans.
 
+use crate::live::state::ClusterState;
 use crate::live::state::backup::{DataLoss, create_command};
 use crate::live::state::lineage::{self, RECOMMENDED_FOR};
-use crate::live::state::{BrokerSet, ClusterState};
 use crate::profile::{Profile, Release};
 use crate::text::plurals::count;
 use crate::text::{Text, text};
 
-/// Returns `None` unless all brokers are running, which a backup requires.
+/// Returns `None` unless all members are running, which a backup requires.
 pub(crate) fn backup_first(release: &Release, state: &ClusterState) -> Option<Text> {
-    state.stateful_set.as_ref().filter(|set| set.replicas > 0 && BrokerSet::all_ready(set))?;
+    let set = state.stateful_set.as_ref().filter(|set| set.replicas > 0)?;
+    let serving = state.ready().count() + state.journal.given_up.len();
+    let survivors_serve = state.awaits_replacements() && serving >= set.replicas as usize;
+    if !(set.all_ready() || survivors_serve) {
+        return None;
+    }
 
     Some(text![
         "this can't be undone without a backup, so create one first: ",

@@ -15,18 +15,31 @@ use crate::rabbitmq::message_counts::CountedQueue;
 pub(crate) enum Protection {
     BeforeLoss(LossCause),
     LastVerified,
+    /// The newer ones lack brokers that were given up.
+    LastWhole,
 }
 
 impl Protection {
-    /// `all` lists the release's backups, newest first.
-    pub(crate) fn find(entry: &Entry, all: &[Entry], losses: &[DataLoss]) -> Option<Self> {
+    /// `all` lists the release's backups, newest first. `is_newest_whole` is about the latest one
+    /// from the same installation, which may not have been written yet.
+    pub(crate) fn find(
+        entry: &Entry,
+        all: &[Backup],
+        losses: &[DataLoss],
+        is_newest_whole: bool,
+    ) -> Option<Self> {
         if let Some(loss) = losses.iter().find(|loss| loss.backup.id == entry.id) {
             return Some(Self::BeforeLoss(loss.cause));
         }
 
-        let mut siblings = all.iter().filter(|other| other.has_same_origin(entry));
-        let last_verified = siblings.find(|other| other.verified().is_some())?;
-        (last_verified.id == entry.id).then_some(Self::LastVerified)
+        let is_last = |qualifies: fn(&Backup) -> bool| {
+            let mut siblings = all.iter().filter(|other| other.entry.has_same_origin(entry));
+            siblings.find(|other| qualifies(other)).is_some_and(|last| last.entry.id == entry.id)
+        };
+        if !is_newest_whole && is_last(|it| it.manifest.is_whole()) {
+            return Some(Self::LastWhole);
+        }
+        is_last(|it| it.entry.verified().is_some()).then_some(Self::LastVerified)
     }
 }
 
@@ -35,6 +48,7 @@ impl fmt::Display for Protection {
         match self {
             Self::BeforeLoss(cause) => write!(formatter, "the last backup before {cause}"),
             Self::LastVerified => formatter.write_str("the last verified backup"),
+            Self::LastWhole => formatter.write_str("the last backup of all brokers"),
         }
     }
 }
@@ -53,19 +67,19 @@ impl Retention {
         repository: &Repository,
         entries: Vec<Entry>,
         keep: Option<u32>,
-        losses: &[DataLoss],
+        new: &Manifest,
     ) -> Self {
-        let (mut complete, incomplete): (Vec<_>, Vec<_>) =
+        let (complete, incomplete): (Vec<_>, Vec<_>) =
             entries.into_iter().partition(Entry::is_complete);
         let mut retention = Self { deleted: incomplete, ..Self::default() };
         let Some(keep) = keep else { return retention };
 
         // A damaged backup must not take the place of a good one.
-        complete.retain(|entry| repository.read(entry).is_ok());
+        let readable: Vec<_> = complete.iter().filter_map(|it| repository.read(it).ok()).collect();
 
         // The new backup counts toward `keep`.
-        for entry in complete.iter().skip(keep as usize - 1) {
-            match Protection::find(entry, &complete, losses) {
+        for Backup { entry, .. } in readable.iter().skip(keep as usize - 1) {
+            match Protection::find(entry, &readable, &new.lineage.losses, new.is_whole()) {
                 Some(protection) => retention.protected.push((entry.id.clone(), protection)),
                 None => retention.deleted.push(entry.clone()),
             }

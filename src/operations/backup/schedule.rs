@@ -299,7 +299,9 @@ fn objects(volumes: &Volumes<'_>) -> [Value; 4] {
 }
 
 fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
-    let Release { target, names, .. } = volumes.release;
+    // The role has to outlast a hold, so it includes the pods that this run leaves out.
+    let Release { profile, target, .. } = volumes.release;
+    let names = &profile.names();
     let rule = |group: &str, resources: &[&str], verbs: &[&str], names: &[&String]| json!({"apiGroups": [group], "resources": resources, "verbs": verbs, "resourceNames": names});
     let pods: Vec<&String> = names.pods.iter().collect();
 
@@ -313,6 +315,8 @@ fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
 
     let mut rules = vec![
         rule("apps", &["statefulsets"], &["get", "list"], &[]),
+        // A StatefulSet in the journal, as during a hold, is checked against these.
+        rule("apps", &["controllerrevisions"], &["list"], &[]),
         rule("", &["pods", "services", "persistentvolumeclaims"], &["get", "list"], &[]),
         rule("", &["pods/log"], &["get"], &pods),
         rule("", &["pods/exec"], &["get", "create"], &pods),
@@ -339,11 +343,10 @@ fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
         rules.extend([
             rule("apps", &["statefulsets"], &changes, &[&names.stateful_set]),
             rule("apps", &["statefulsets"], &["watch"], &[]),
-            rule("apps", &["controllerrevisions"], &["list"], &[]),
             rule("", &["pods"], &changes, &all_pods),
             rule("", &["pods"], &["watch"], &[]),
             rule("", &["pods/exec"], &["get", "create"], &all_pods),
-            rule("", &["configmaps"], &["list"], &[]),
+            rule("", &["configmaps"], &["get", "list"], &[]),
         ]);
     }
     rules

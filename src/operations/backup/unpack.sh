@@ -16,6 +16,10 @@ if [ "${actual%% *}" != "$expected" ]; then
 fi
 
 rm -rf "$@"
+
+# If a broker's directory is at the top of the volume, the archive has a survivor's fence, which would keep the new brokers out.
+rm -f "$folder/mqctl-fence"
+
 if [ "$force_load" = true ]; then touch "$folder/force_load"; fi
 
 # Without this record, classic queues recover as they do after a crash, and their `expires` starts over. See expiring.rs.

@@ -75,7 +75,8 @@ impl Volumes<'_> {
         }
 
         // Unlike `nodeName`, this lets the scheduler provision a new volume there.
-        let broker = self.state.pods.iter().find(|pod| pod.name == names.pods[ordinal]);
+        let name = format!("{}-{ordinal}", names.stateful_set);
+        let broker = self.state.pods.iter().find(|pod| pod.name == name);
         if let Some(node) = broker.and_then(|pod| pod.node.as_ref()) {
             helper_pod::require_node(&mut pod, node);
         }

@@ -3,6 +3,7 @@
 use anyhow::Result;
 
 use super::old_release::{OldVolumes, delete_command, has_unused_volumes};
+use super::start_gate;
 use crate::context::Context;
 use crate::engine::{Condition, Plan, Step, Verb};
 use crate::error::exit_code::ExitCode;
@@ -101,6 +102,11 @@ fn bring_back(
     }
     steps.push(step);
 
+    let was_impaired = old.revision.is_some() && old.ready_brokers.is_none();
+    let hold = hold_back_empty_brokers(live.release(), old_volumes).filter(|_| was_impaired);
+    let needs_recovery = hold.is_some();
+    steps.extend(hold);
+
     if let Some(revision) = old.revision {
         let step = Step::changes(Verb::ROLL_BACK, "the release", format!("to revision {revision}"));
         steps.push(removal::reinstate(live, step, revision));
@@ -109,11 +115,13 @@ fn bring_back(
     // End the restore before waiting, so that `mqctl recover` can help if the brokers don't start.
     steps.push(forget_restore(live, old));
 
-    let next = if old.revision.is_some() {
+    let next = if old.revision.is_none() {
+        mqctl!["install", profile.name]
+    } else if needs_recovery {
+        mqctl!["recover", profile.name]
+    } else {
         steps.extend(wait_for_brokers(live, old));
         mqctl!["status", profile.name]
-    } else {
-        mqctl!["install", profile.name]
     };
 
     let mut next_steps = vec![Text::from("The data from before the restore is back.")];
@@ -132,6 +140,22 @@ fn bring_back(
         next_steps,
         ..Plan::new("abandon", live.release(), live, steps)
     }
+}
+
+/// A broker that was given up gets no volume back, and the survivors' fence would make it form a
+/// cluster of its own.
+fn hold_back_empty_brokers(release: &Release, old_volumes: &[BrokerVolume]) -> Option<Step> {
+    let names = release.profile.names();
+    let has_volume = |claim: &String| old_volumes.iter().any(|volume| volume.claim == *claim);
+    let brokers = names.pods.iter().zip(&names.claims);
+    let empty: Vec<String> =
+        brokers.filter(|(_, claim)| !has_volume(claim)).map(|(pod, _)| pod.clone()).collect();
+    if empty.is_empty() || !start_gate::exists(release) {
+        return None;
+    }
+
+    let step = Step::changes(Verb::HOLD_BACK, empty.join(", "), "no volume to go back to");
+    Some(step.run(start_gate::close(release, &empty)))
 }
 
 /// Brokers that weren't ready before the restore may never be.

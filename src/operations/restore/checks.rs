@@ -40,18 +40,10 @@ pub(crate) fn require_compatible(
     backup: &Backup,
     rendered: &RenderedRelease,
 ) -> Result<(), Failure> {
-    let Release { profile, names, .. } = release;
+    let profile = &release.profile;
     let manifest = &backup.manifest;
 
-    let brokers = manifest.copies.len();
-    if names.pods.len() != brokers {
-        let message = format!(
-            "the backup has {}, but the profile has {}",
-            count(brokers, "broker"),
-            names.pods.len()
-        );
-        return needs_setting(&message, format!("replicas: {brokers}"));
-    }
+    require_same_pods(release, backup)?;
     require_same_names(release, backup, rendered)?;
     require_version(release, &manifest.newest().version)?;
 
@@ -74,11 +66,37 @@ pub(crate) fn require_compatible(
 
     // The chart was rendered without knowing the backup's store, which the install goes by.
     let becomes_parallel = profile.keeps_existing_policy() && profile.is_parallel_safe(true);
-    if rendered.starts_in_order() && !becomes_parallel && manifest.newest().khepri && brokers > 1 {
+    let needs_peers = manifest.newest().khepri && manifest.size() > 1;
+    if rendered.starts_in_order() && !becomes_parallel && needs_peers {
         let message = "the pods would start one at a time, but Khepri needs a majority to boot";
         return needs_setting(message, profile.parallel_setting());
     }
     Ok(())
+}
+
+/// A restore runs commands in the pods that the backup names, so even a resumed one checks them.
+pub(crate) fn require_same_pods(release: &Release, backup: &Backup) -> Result<(), Failure> {
+    let (pods, manifest) = (&release.names.pods, &backup.manifest);
+
+    let brokers = manifest.size();
+    if pods.len() != brokers {
+        let message = format!(
+            "the backup has {}, but the profile has {}",
+            count(brokers, "broker"),
+            pods.len()
+        );
+        return needs_setting(&message, format!("replicas: {brokers}"));
+    }
+
+    let copied = pods.iter().filter(|pod| !manifest.given_up.contains(pod));
+    if copied.eq(&manifest.pods()) { Ok(()) } else { Err(other_chart(backup)) }
+}
+
+fn other_chart(backup: &Backup) -> Failure {
+    let node = &backup.manifest.newest().node;
+    let message =
+        format!("the data belongs to `{node}`, but this chart uses different names or paths");
+    refusal(&message).hint("use the same `chart` and `values` as the original release")
 }
 
 /// Staging, or a rehearsal in another cluster, may write to the same repository.
@@ -146,17 +164,12 @@ fn require_same_names(
 
     // The rest of the volume is the broker's home directory, where Erlang looks for code to run.
     let is_in_data_dir = |copy: &BrokerCopy| Path::new(&copy.dir).starts_with(&names.data_dir);
-    let has_same_chart = names.pods == backup.manifest.pods()
-        && names.volume == backup.manifest.mount
+    let has_same_chart = names.volume == backup.manifest.mount
         && backup.manifest.copies.iter().all(is_in_data_dir)
         && parts.get(1).is_none_or(|service| *service == names.headless_service())
         && (is_builtin || backup.manifest.claim_annotations.is_empty() || profile.uses_operator());
     if !has_same_chart {
-        let message =
-            format!("the data belongs to `{node}`, but this chart uses different names or paths");
-        return Err(
-            refusal(&message).hint("use the same `chart` and `values` as the original release")
-        );
+        return Err(other_chart(backup));
     }
 
     let needed = if parts.len() > 2 { "full" } else { "portable" };

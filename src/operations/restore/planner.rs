@@ -7,9 +7,10 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
+use super::newcomers::Newcomers;
 use super::old_release::OldRelease;
-use super::trial_pod;
-use crate::chart::{ChartRef, ResourceNames};
+use super::{start_gate, trial_pod};
+use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
 use crate::engine::helper_pod;
 use crate::engine::helper_pods;
@@ -25,7 +26,6 @@ use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::{self, Journal, Operation, RestoreStage};
 use crate::live::observe::StateQuery;
-use crate::live::recovery;
 use crate::operations::backup::archive::Unpack;
 use crate::operations::backup::counts;
 use crate::operations::backup::delays::Holds;
@@ -92,6 +92,7 @@ impl RestorePlanner<'_> {
         steps.extend(self.fill_volumes(note));
         steps.extend(self.start(old, 0));
         steps.push(counts::compare(self.backup));
+        steps.extend(self.newcomers().join(old));
         steps.extend(old_release.leave());
         steps.push(self.finish(note));
 
@@ -123,6 +124,7 @@ impl RestorePlanner<'_> {
         let running = state.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
         let mut steps = self.start(state, running);
         steps.push(counts::compare(self.backup));
+        steps.extend(self.newcomers().join(state));
         steps.extend(old_release.leave());
         steps.push(self.finish(note));
         let wait = Step::reads(Verb::WAIT_FOR, "all brokers", "").wait(Condition::AllReady);
@@ -197,6 +199,9 @@ impl RestorePlanner<'_> {
                  will be gone"
                 .into(),
         ];
+        if let Some(gap) = self.backup.manifest.describe_gap() {
+            warnings.push(format!("the backup {gap}; empty brokers will take over").into());
+        }
         let origin = &self.backup.entry.namespace;
         let namespace = &self.release.target.namespace;
         if origin != namespace {
@@ -213,7 +218,7 @@ impl RestorePlanner<'_> {
                 format!("To keep the backup's, use the old secrets file as {file}")
             ]);
         }
-        if !self.has_start_gate() {
+        if !start_gate::exists(self.release) {
             let why = "this chart briefly starts empty brokers, and messages sent to them are lost";
             warnings
                 .push(format!("keep publishers stopped until the restore finishes: {why}").into());
@@ -226,34 +231,24 @@ impl RestorePlanner<'_> {
         record(&self.release.target, move |journal| journal.operation = Some(restore.clone()))
     }
 
-    fn has_start_gate(&self) -> bool {
-        self.release.profile.chart == ChartRef::Builtin
+    fn newcomers(&self) -> Newcomers<'_> {
+        Newcomers { release: self.release, manifest: &self.backup.manifest }
     }
 
     fn hold_back(&self) -> Option<Step> {
-        let Release { target, names, .. } = self.release;
-        let gate = recovery::start_gate_config_map(&names.start_gate, target, &names.pods);
-        let step = Step::changes(
-            Verb::CLOSE,
-            "the start gate",
-            "so that empty brokers don't accept clients",
-        )
-        .run(kubectl::apply(
-            target,
-            &[Kind::ConfigMap.named(&names.start_gate)],
-            vec![StdinPart::Text(gate.to_string())],
-        ))
-        .internal();
-        self.has_start_gate().then_some(step)
+        let detail = "so that empty brokers don't accept clients";
+        let step = Step::changes(Verb::CLOSE, "the start gate", detail)
+            .run(start_gate::close(self.release, &self.release.names.pods))
+            .internal();
+        start_gate::exists(self.release).then_some(step)
     }
 
     fn create_volumes(&self, spec: &StatefulSetSpec) -> Result<Step, Failure> {
-        let Release { target, names, .. } = self.release;
         let step = Step::changes(Verb::CREATE, "the volumes", "and remove the empty pods")
-            .wait(Condition::Started(names.pods.clone()));
+            .wait(Condition::Started(self.release.names.pods.clone()));
 
         Ok(shutdown::stop_new_brokers(self.release, spec, step)?
-            .run(kubectl::delete(target, &[Kind::ConfigMap.named(&names.start_gate)])))
+            .run(start_gate::open(self.release)))
     }
 
     fn fill_volumes(&self, note: &journal::Restore) -> Vec<Step> {
@@ -263,12 +258,13 @@ impl RestorePlanner<'_> {
             Step::changes(Verb::START, "the helper pods", "one per volume")
                 .action(CreateHelperPods(release.clone())),
         ];
-        for ordinal in 0..release.names.pods.len() {
+        for (index, ordinal) in backup.manifest.ordinals().into_iter().enumerate() {
             let mount = volumes::helper_mount(release, ordinal);
             let is_running = Condition::Running(mount.pod.clone());
-            let unpack = Unpack { backup: Arc::clone(backup), ordinal, mount };
+            let unpack = Unpack { backup: Arc::clone(backup), index, mount };
             steps.push(unpack.step().wait(is_running).action(unpack));
         }
+        steps.extend(self.newcomers().empty_volumes());
 
         steps.push(
             Step::changes(Verb::DELETE, "the helper pods", "")
@@ -278,27 +274,31 @@ impl RestorePlanner<'_> {
         steps
     }
 
+    /// Starts the brokers that have a copy.
+    ///
     /// `running` is the number of replicas that an interrupted restore already started.
     fn start(&self, live: &Live, running: usize) -> Vec<Step> {
-        let Release { target, names, .. } = self.release;
+        let target = &self.release.target;
         let manifest = &self.backup.manifest;
         let holds = Holds::new(manifest);
 
         let mut steps = Vec::new();
         let mut started = 0;
-        for size in manifest.start_sequence().filter(|size| *size >= running) {
-            let pods = names.pods[started..size].to_vec();
+        let copied = manifest.pods();
+        for size in manifest.start_sequence().filter(|size| *size >= running.min(copied.len())) {
+            let pods = copied[started..size].to_vec();
+            let replicas = running.max(manifest.ordinals()[size - 1] + 1);
             let list = pods.join(", ");
             let detail =
                 if started == 0 { "with the newest data" } else { "once each queue has a leader" };
-            let step = Step::changes(Verb::START, list, detail);
-            let mut step = start::start_first(live, step, size);
+            let step = self.newcomers().hold_back(Step::changes(Verb::START, list, detail));
+            let mut step = start::start_first(live, step, replicas);
             if manifest.is_cold {
-                step.actions.extend(ordered_start::after_cold_backup(live, size));
+                step.actions.extend(ordered_start::after_cold_backup(live, replicas));
             }
 
             // An interrupted count leaves the ports closed, so the pods would never become ready.
-            if running == names.pods.len() {
+            if running >= copied.len() {
                 step = holds.admit_clients(target).into_iter().fold(step, Step::try_run);
             }
 

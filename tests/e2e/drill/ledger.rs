@@ -63,7 +63,7 @@ pub(crate) struct Loss {
 }
 
 /// What the brokers have confirmed. Messages and declarations are numbered in one sequence.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Book {
     last_number: u64,
     last_before_fault: u64,
@@ -193,6 +193,12 @@ impl Ledger {
     /// The same ledger, for the time while these brokers are missing.
     pub(crate) fn avoiding(&self, pods: &[&'static str]) -> Self {
         Self { avoided: pods.to_vec(), ..self.clone() }
+    }
+
+    /// A separate ledger with the same entries, for a copy of the release in this namespace.
+    pub(super) fn copied_to(&self, namespace: &str) -> Self {
+        let book = Arc::new(Mutex::new(self.book().clone()));
+        Self { namespace: namespace.to_owned(), avoided: Vec::new(), book, ..self.clone() }
     }
 
     /// Seeds each queue with a message from before the fault, then publishes through each broker in

@@ -27,6 +27,7 @@ mod rehearsal;
 mod restic;
 mod retention;
 mod schedule;
+mod survivors;
 
 type Change = fn(&World);
 

@@ -109,6 +109,19 @@ fn a_forged_record_cannot_make_abandon_or_a_restore_delete_volumes_early() {
 }
 
 #[test]
+fn going_back_to_a_survivor_holds_the_other_brokers_back() {
+    let world = with_bound_volumes();
+    world.record("operation", &restore_interrupted_at("filling"));
+    let replaced =
+        json!({"backup": backup_note(), "since": LONG_AGO, "volumes": ["pv-1"], "revision": 7});
+    world.record("replaced", &replaced);
+
+    let run = world.run(&["abandon", "prodmq", "--dry-run"]).assert_exit(0);
+    let position = |words| run.stdout.find(words).unwrap_or_else(|| panic!("{run}"));
+    assert!(position("Hold back prodmq-0, prodmq-2") < position("Roll back the release"), "{run}");
+}
+
+#[test]
 fn another_change_ends_the_way_back() {
     let world = with_bound_volumes();
     world.record(

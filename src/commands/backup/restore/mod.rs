@@ -93,6 +93,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         && matches!(progress.stage, RestoreStage::Filled | RestoreStage::Counted)
         && state.stateful_set.is_some()
     {
+        checks::require_same_pods(release, backup)?;
         let mut plan = match progress.stage {
             RestoreStage::Filled => restore.resume(&state, &OldRelease::recorded(&state), progress),
             _ => Plan::new("backup restore", release, &state, Vec::new()),

@@ -35,8 +35,13 @@ pub(crate) fn require_healthy(
     let release = &live.release().clone();
     let Release { profile, target, names } = release;
     let query = HealthQuery { expected: &ExpectedHealth::of(release), target, names, secrets };
-    let report = query.ask_brokers(&context.tools, live)?;
+    let mut report = query.ask_brokers(&context.tools, live)?;
     context.stop_if_interrupted()?;
+
+    // The hold itself is no obstacle, but old brokers that can reconnect may overwrite the data.
+    if !report.answers.iter().any(|answer| answer.has_open_fence(&target.given_up)) {
+        report.problems.retain(|it| !(it.code == ErrorCode::GivenUp && target.has_given_up()));
+    }
 
     let problem = report.problems.iter().find(|problem| !is_alarm(problem)).cloned();
     if let Some(problem) = problem.or_else(|| missing_members(release, &report)) {
@@ -79,8 +84,12 @@ fn refusal(mut problem: Finding) -> Failure {
 /// The backup is already complete by this step, so any problem is only a warning.
 pub(super) fn check_afterwards(release: &Release) -> Step {
     let expected = ExpectedHealth::of(release);
+    let result = match release.target.given_up[..] {
+        [] => "The release is healthy",
+        _ => "The survivors are healthy, and the fence is closed",
+    };
     Step::reads(Verb::CHECK, "the release's health", "members, alarms and queues on each broker")
-        .done("The release is healthy")
+        .done(result)
         .then(move |run| {
             let problem = await_health(run, &expected)
                 .unwrap_or_else(|error| Some(format!("its health is unknown: {error:#}")));
@@ -98,8 +107,15 @@ fn await_health(run: &Execution<'_>, expected: &ExpectedHealth) -> Result<Option
     let query = HealthQuery { expected, target, names, secrets: run.secrets };
 
     let mut report = HealthReport::default();
-    wait::poll(run, SETTLING.min(*timeout), || {
+    let limit = SETTLING.min(*timeout);
+    let mut obstacles = wait::Obstacles::new(limit);
+    wait::poll(run, limit, || {
         report = query.fetch(&run.context.tools)?;
+        if let Some(problem) = report.problems.iter().find(|problem| !is_alarm(problem)) {
+            obstacles.show(run, &problem.title);
+        } else if let Some(FailedRead { read, reason, .. }) = report.failed.first() {
+            obstacles.show(run, &format!("`{read}`: {reason}"));
+        }
         Ok(Some(report.problems.iter().all(is_alarm) && report.failed.is_empty()))
     })?;
 

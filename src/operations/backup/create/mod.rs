@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 
 use super::attachments::collect::Collected;
-use super::manifest::{FORMAT, Manifest};
+use super::manifest::{FORMAT, Manifest, WHOLE_FORMAT};
 use super::mount::Mount;
 use super::offer;
 use super::repository::{Backup, Entry, Repository};
@@ -20,6 +20,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::container::SecretSource;
+use crate::kube::objects::pod::PodSpec;
 use crate::live::Live;
 use crate::live::observe::permissions::{MOVE_PERMISSIONS, RECOVER_PERMISSIONS};
 use crate::live::observe::{StateQuery, require_readable_journal};
@@ -42,7 +43,7 @@ use planner::CreateInput;
 
 pub(crate) mod health;
 pub(crate) mod planner;
-mod tasks;
+pub(crate) mod tasks;
 mod watchdog;
 
 /// Command-line options, on top of the profile's `backup` section.
@@ -62,8 +63,11 @@ pub(crate) fn abandon(context: &Context, release: &Release) -> Result<Plan> {
 pub(crate) fn observe(context: &Context, release: &Release) -> Result<Live> {
     let permissions = [&RECOVER_PERMISSIONS[..], &MOVE_PERMISSIONS].concat();
     let query = StateQuery { asks_helm: false, ..StateQuery::new(release, &permissions) };
-    let live = lease::observe_when_free(context, &query)?;
+    let mut live = lease::observe_when_free(context, &query)?;
     require_readable_journal(&live)?;
+    if live.awaits_replacements() {
+        live.leave_out_given_up();
+    }
     Ok(live)
 }
 
@@ -126,14 +130,15 @@ pub(crate) fn plan(
     let losses = &manifest.lineage.losses;
     let keep = request.keep.or(profile.backup.keep);
     earlier.retain(|other| other.is_from(target, state));
-    let retention = Retention::new(&repository, earlier, keep, losses);
+    let retention = Retention::new(&repository, earlier, keep, &manifest);
     let recent_loss = lineage::best_to_restore(losses, RECOMMENDED_FOR, current.now);
     let restore_offer = recent_loss.map(|loss| offer::undo_loss(profile, loss));
 
     let backup = Backup { repository, entry, manifest };
     let verify = mqctl!["backup", "verify", profile.name].args(&request.repository_flag);
-    let next_steps =
-        vec![format!("Backup {} is complete.", backup.entry.id).into(), text!["Next: ", verify]];
+    let gap = backup.manifest.describe_gap().map(|gap| format!(", but {gap}")).unwrap_or_default();
+    let result = format!("Backup {} is complete{gap}.", backup.entry.id);
+    let next_steps = vec![result.into(), text!["Next: ", verify]];
 
     // Copying from the broker pods only needs `exec`, which just worked.
     let needs_permissions = volumes.needs_helper_pods();
@@ -229,7 +234,10 @@ pub(super) fn describe_brokers(
         )
         .hint(mqctl!["doctor", profile.name])
     };
-    if !state.stateful_set.as_ref().is_some_and(|set| set.settled) {
+
+    // If a recovery has added a start gate, the survivors keep their older template on purpose.
+    let is_held = state.pod_spec().is_some_and(PodSpec::has_added_gate);
+    if !state.stateful_set.as_ref().is_some_and(|set| set.settled || is_held) {
         return Err(not_whole("the StatefulSet is still replacing pods".to_owned()).into());
     }
 
@@ -283,7 +291,7 @@ fn require_tools(context: &Context, release: &Release) -> Result<()> {
 
 /// The part of the manifest that comes from Kubernetes.
 fn describe_release(volumes: &Volumes<'_>) -> Manifest {
-    let Volumes { release: Release { profile, names, .. }, state, set } = volumes;
+    let Volumes { release: Release { profile, target, names }, state, set } = volumes;
     let pull_secrets = typed_pod_spec(set).image_pull_secrets;
 
     // Prefer the applied profile, which matches the volumes. The file may have changed since.
@@ -291,7 +299,8 @@ fn describe_release(volumes: &Volumes<'_>) -> Manifest {
     let username = state.secret_annotations.username.as_ref();
 
     Manifest {
-        format: FORMAT,
+        format: if target.has_given_up() { FORMAT } else { WHOLE_FORMAT },
+        given_up: target.given_up.clone(),
         image: volumes.broker().image.unwrap_or_default(),
         pull_secrets: pull_secrets
             .iter()

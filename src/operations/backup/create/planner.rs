@@ -50,6 +50,8 @@ pub(crate) struct CreateInput<'a> {
 /// has already applied.
 pub(super) fn reason_for_cold(volumes: &Volumes<'_>, manifest: &Manifest) -> Option<String> {
     let reason = match manifest.copies.as_slice() {
+        // A restore starts rolling copies in the order of their pods, which mustn't have gaps.
+        _ if !manifest.is_whole() => "only the survivors are left",
         [_] => "the release has only one broker",
         [_, _] => "two brokers lose quorum when either one stops",
         [first, _, _, _, ..] if first.khepri => {
@@ -162,13 +164,13 @@ impl Copier<'_> {
     /// `complete` is the step that follows the last copy.
     fn in_turn(&self, complete: Step) -> Vec<Step> {
         let mut steps = Vec::new();
-        for (ordinal, pod) in self.backup.manifest.pods().iter().enumerate().rev() {
+        for (index, pod) in self.backup.manifest.pods().iter().enumerate().rev() {
             let stop = Step::changes(Verb::STOP, pod, "once it's safe for the queues");
             let mut last_actions = Vec::from_iter(self.arm_watchdogs(slice::from_ref(pod)));
             last_actions.push(tasks::count_messages(pod.clone()));
 
             steps.push(self.offline.take_one(stop, pod, last_actions));
-            steps.push(self.copy(ordinal));
+            steps.push(self.copy(index));
             steps.push(self.start(pod, slice::from_ref(pod)));
         }
         steps.insert(steps.len() - 1, complete);
@@ -188,7 +190,7 @@ impl Copier<'_> {
         let stop = self.offline.take_all(stop, last_actions);
 
         let mut steps = vec![stop];
-        steps.extend((0..pods.len()).rev().map(|ordinal| self.copy(ordinal)));
+        steps.extend((0..pods.len()).rev().map(|index| self.copy(index)));
         steps.push(complete);
         steps.push(self.start(&brokers, &pods));
         steps.extend(holds.release(target).map(|release| delays::start_step().repeat(release)));
@@ -201,12 +203,13 @@ impl Copier<'_> {
         (!self.volumes.needs_helper_pods()).then(|| arm.into())
     }
 
-    fn copy(&self, ordinal: usize) -> Step {
-        let BrokerCopy { pod, bytes, .. } = &self.backup.manifest.copies[ordinal];
+    fn copy(&self, index: usize) -> Step {
+        let BrokerCopy { pod, bytes, .. } = &self.backup.manifest.copies[index];
         let mut step =
             Step::reads(Verb::COPY, format!("{pod}'s data"), format_bytes(*bytes)).listed();
 
         let mount = if self.volumes.needs_helper_pods() {
+            let ordinal = self.backup.manifest.ordinals()[index];
             let helper = self.volumes.helper_pod(ordinal, false);
             step = self.volumes.start_helper_pod(
                 Step::changes(step.verb, step.object, step.detail),
@@ -217,7 +220,7 @@ impl Copier<'_> {
         } else {
             Mount { pod: pod.clone(), container: self.volumes.release.names.container.clone() }
         };
-        step.action(CopyVolume { backup: Arc::clone(self.backup), ordinal, mount })
+        step.action(CopyVolume { backup: Arc::clone(self.backup), index, mount })
     }
 
     fn start(&self, subject: &str, pods: &[String]) -> Step {
@@ -317,7 +320,8 @@ pub(crate) fn start_again(state: &Live) -> Plan {
         let step = Step::changes(Verb::START, "the brokers", "left stopped by the backup");
         let step = offline::bring_all_back(state, step, volumes.pod_handling())
             .repeat(delays::release_any(&release.target, &release.names.pods[0]));
-        steps.push(step.done("All brokers are running"));
+        let brokers = if release.target.has_given_up() { "survivors" } else { "brokers" };
+        steps.push(step.done(format!("All {brokers} are running")));
     }
 
     Plan {

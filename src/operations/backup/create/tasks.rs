@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
@@ -35,13 +37,23 @@ const IDLE_RATE: u64 = 2;
 struct Results {
     /// Taken just before each pod stops, in copy order. A cold backup has only one count.
     counts: Vec<(String, MessageCounts)>,
-    /// Each archive's size and checksum, by ordinal.
+    /// Each archive's size and checksum, by index.
     archives: BTreeMap<usize, (u64, String)>,
-    note: Option<BackupRecord>,
+    created: Option<CreatedBackup>,
     warnings: Vec<String>,
 }
 
-impl ReportSection for BackupRecord {
+/// The backup that was created.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct CreatedBackup {
+    #[serde(flatten)]
+    record: BackupRecord,
+    /// The brokers that the backup lacks, because they had been given up.
+    given_up: Vec<String>,
+}
+
+impl ReportSection for CreatedBackup {
     const KEY: &'static str = "backup";
 }
 
@@ -51,7 +63,7 @@ impl TaskOutput for Results {
     }
 
     fn section(&self) -> Option<Section> {
-        self.note.as_ref().map(Section::new)
+        self.created.as_ref().map(Section::new)
     }
 }
 
@@ -62,8 +74,8 @@ impl Results {
         let remaining: BTreeSet<&String> =
             last.member_dirs.iter().flat_map(|(_, dirs)| dirs).collect();
 
-        for (ordinal, (bytes, sha256)) in &self.archives {
-            let copy = &mut manifest.copies[*ordinal];
+        for (index, (bytes, sha256)) in &self.archives {
+            let copy = &mut manifest.copies[*index];
             copy.bytes = *bytes;
             copy.sha256.clone_from(sha256);
 
@@ -92,8 +104,8 @@ impl Results {
     fn rewind_to_copies(&self, manifest: &mut Manifest) {
         let counts: BTreeMap<_, _> =
             self.counts.iter().map(|(pod, counts)| (pod, counts.by_name())).collect();
-        let at_copy = |queue: &CountedQueue, ordinal: Option<usize>| {
-            let then = *counts.get(&manifest.copies[ordinal?].pod)?.get(&queue.id)?;
+        let at_copy = |queue: &CountedQueue, index: Option<usize>| {
+            let then = *counts.get(&manifest.copies[index?].pod)?.get(&queue.id)?;
             then.is_same(queue).then_some(then)
         };
 
@@ -163,18 +175,18 @@ pub(super) fn count_messages(pod: String) -> Action {
 #[derive(Debug)]
 pub(super) struct CopyVolume {
     pub(super) backup: Arc<Backup>,
-    pub(super) ordinal: usize,
+    pub(super) index: usize,
     pub(super) mount: Mount,
 }
 
 impl Task for CopyVolume {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![Op::in_pod(self.mount.pack(target, &self.backup.manifest.copies[self.ordinal]))]
+        vec![Op::in_pod(self.mount.pack(target, &self.backup.manifest.copies[self.index]))]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Backup { repository, entry, manifest } = &*self.backup;
-        let copy = &manifest.copies[self.ordinal];
+        let copy = &manifest.copies[self.index];
         let pack = self.mount.pack(&run.plan.target, copy);
 
         let tools = &run.context.tools;
@@ -193,7 +205,7 @@ impl Task for CopyVolume {
 
         run.done_message =
             Some(format!("Copied {}'s data ({})", copy.pod, format_bytes(archive.0)));
-        run.report.output::<Results>().archives.insert(self.ordinal, archive);
+        run.report.output::<Results>().archives.insert(self.index, archive);
         Ok(())
     }
 }
@@ -236,7 +248,8 @@ pub(super) fn complete_backup(backup: Arc<Backup>) -> Action {
         });
 
         let results = run.report.output::<Results>();
-        results.note = Some(note.without_lineage());
+        results.created =
+            Some(CreatedBackup { record: note.without_lineage(), given_up: manifest.given_up });
         if let Err(error) = recorded {
             let problem = "the backup is complete, but `status` and `doctor` won't know about it";
             results.warnings.push(format!("{problem}: {error:#}"));

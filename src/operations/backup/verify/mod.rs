@@ -73,9 +73,9 @@ pub(crate) fn steps(
     let pods = backup.manifest.pods();
 
     let mut steps = vec![create_namespace(release, &backup.manifest, pull_secrets, is_familiar)];
-    for (ordinal, pod) in pods.iter().enumerate() {
+    for (index, pod) in pods.iter().enumerate() {
         let mount = Mount { pod: pod.clone(), container: target.container.clone() };
-        let unpack = Unpack { backup: Arc::clone(backup), ordinal, mount };
+        let unpack = Unpack { backup: Arc::clone(backup), index, mount };
         steps.push(unpack.step().wait(Condition::Running(pod.clone())).action(unpack));
     }
 

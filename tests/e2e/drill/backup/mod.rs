@@ -8,6 +8,7 @@ mod failures;
 mod isolation;
 pub(crate) mod object_store;
 mod old_release;
+pub(super) mod survivors;
 mod volumes;
 
 use serde_json::json;
@@ -32,6 +33,7 @@ pub(crate) fn tests() -> Vec<Test> {
     let builtin = |tag, brokers| Setup::builtin(Helm::Four, tag, brokers);
     let operator = |brokers| Setup::operator(Helm::Four, MNESIA, brokers);
     let bitnami = Setup::family(Family::Bitnami, Helm::Three, 3).with_tag(BITNAMI_IMAGE);
+    let cloud_pirates = Setup::family(Family::CloudPirates, Helm::Four, 3);
     let ledger = |name: &str, setup| {
         test(&format!("ledger, {name}"), setup, |release| assert_eq!(round_trip(release), [""; 0]))
     };
@@ -42,7 +44,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("ledger, chart bitnami", bitnami, verified_round_trip).long(),
         test("ledger, BusyBox", builtin(BUSYBOX, 1), verified_round_trip).long(),
         test("ledger, uutils", builtin(UUTILS, 1), verified_round_trip).long(),
-        ledger("helper pods", Setup::family(Family::CloudPirates, Helm::Four, 3)).long(),
+        ledger("helper pods", cloud_pirates).long(),
         test("two rounds on 3.10", builtin(OLD, 3), two_rounds).long(),
         test("delays, 1 on Khepri", builtin(KHEPRI, 1), delays::one_broker).long(),
         test("delays, across 3 on Mnesia", builtin(MNESIA, 3), delays::across_brokers).long(),
@@ -50,6 +52,12 @@ pub(crate) fn tests() -> Vec<Test> {
         test("a rehearsal", builtin(KHEPRI, 1), applications::rehearsal).long(),
         test("the page, with full node names", builtin(KHEPRI, 1).with_full_names(), page).long(),
         builtin(KHEPRI, 1).test("streams advertise the full name", advertised_host).long(),
+        test("a survivor's backup, Khepri", builtin(KHEPRI, 3), survivors::elsewhere)
+            .long()
+            .on_test_cluster("ipv4"),
+        test("a survivor's backup, helper pods", cloud_pirates, survivors::in_place)
+            .long()
+            .on_test_cluster("ipv4"),
         test("bad input", builtin(KHEPRI, 1), failures::bad_input).long(),
         test("a wiped volume", builtin(KHEPRI, 1), bad_days::wiped_volume).long(),
         test("the Secret of a schedule", builtin(KHEPRI, 1), bad_days::secret_of_schedule).long(),
