@@ -91,7 +91,6 @@ functions! {
         FindAnswering = "mqctl_fence:answering",
         ReadEvidence = "mqctl_cluster:evidence",
         AwaitSafeToStop = "mqctl_cluster:await_safe_to_stop",
-        RequireForgotten = "mqctl_cluster:require_forgotten",
         InspectRecreation = "mqctl_recreation_check:inspect",
     }
     RepeatableChange {
@@ -116,6 +115,7 @@ functions! {
         PlaceMembers = "mqctl_members:place",
         LeaveCluster = "mqctl_members:leave",
         ForgetBroker = "mqctl_members:forget",
+        ForgetLostBroker = "mqctl_members:forget_lost",
         JoinCluster = "mqctl_members:join",
         BootSurvivors = "mqctl_survivors:boot",
         TakeOverQueues = "mqctl_survivors:take_over",

@@ -45,6 +45,11 @@ pub(crate) fn forget(broker: &str) -> Call {
     Function::ForgetBroker.with(json!({"broker": broker})).within(LIMIT)
 }
 
+/// Like [`forget`], but also succeeds if the broker has rejoined and is running.
+pub(crate) fn forget_lost(broker: &str) -> Call {
+    Function::ForgetLostBroker.with(json!({"broker": broker})).within(LIMIT)
+}
+
 /// Makes this broker join `peer`'s cluster, unless it's already a member. Joining wipes its data,
 /// so the call fails while the broker holds messages.
 pub(crate) fn join(peer: &str) -> Call {
@@ -130,11 +135,6 @@ pub(crate) fn sizes_to_restore() -> Call<Vec<([String; 2], usize)>> {
 /// doesn't change any metadata.
 pub(crate) fn write_to_khepri() -> Call {
     Function::WriteToKhepri.without_input()
-}
-
-/// Succeeds if the broker isn't a cluster member, or has rejoined and is running.
-pub(crate) fn require_forgotten(broker: &str) -> Call {
-    Function::RequireForgotten.with(json!({"broker": broker}))
 }
 
 /// Fails unless `size` members are running. Then waits up to 10 seconds until no queue needs this

@@ -40,7 +40,6 @@ const READING_FUNCTIONS: &[&str] = &[
     "mqctl_migration:inventory",
     "mqctl_cluster:evidence",
     "mqctl_cluster:await_safe_to_stop",
-    "mqctl_cluster:require_forgotten",
     "mqctl_fence:answering",
     "mqctl_survivors:queues",
     "mqctl_recreation_check:inspect",

@@ -102,6 +102,7 @@ pub(super) fn destroys(call: &Call) -> bool {
     let functions = [
         "mqctl_messages:purge",
         "mqctl_members:forget",
+        "mqctl_members:forget_lost",
         "mqctl_survivors:take_over",
         "mqctl_definitions:delete",
     ];

@@ -135,8 +135,7 @@ impl Recovery<'_> {
             "deletes its classic queues and lets it rejoin",
         )
         .loses([Loss::Broker(pod.to_owned())])
-        .try_run(membership::forget(&broker).op(self.target, through))
-        .repeat(membership::require_forgotten(&broker).op(self.target, through))
+        .repeat(membership::forget_lost(&broker).op(self.target, through))
     }
 
     /// Whether at least half of the brokers are lost. If so, quorum queues and streams have no

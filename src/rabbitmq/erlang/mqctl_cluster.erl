@@ -1,7 +1,7 @@
 %% The broker side of restart and recovery. The broker may still be waiting for its peers.
 -module(mqctl_cluster).
 
--export([evidence/1, await_safe_to_stop/1, force_load/1, require_forgotten/1]).
+-export([evidence/1, await_safe_to_stop/1, force_load/1]).
 -export([register_projections/1, write_to_khepri/1]).
 
 
@@ -59,7 +59,7 @@ force_load(_Input) ->
     case {rabbit:is_running(), mqctl_versions:uses_khepri()} of
         {true, _} -> ok;
         {false, true} -> mqctl_errors:fail("the broker stores its metadata in Khepri");
-        {false, _} -> ok = rabbit_table:force_load()
+        {false, _} -> mqctl_mnesia:force_load()
     end.
 
 
@@ -81,13 +81,3 @@ write_to_khepri(_Input) ->
     mqctl_versions:uses_khepri() =:= true orelse
     mqctl_errors:fail("the broker does not use Khepri"),
     ok = khepri:delete(rabbitmq_metadata, [mqctl_never_created], #{timeout => 20000}).
-
-
-%% A running member counts as forgotten: it had already rejoined when an earlier recovery was
-%% killed.
--spec require_forgotten(map()) -> ok.
-require_forgotten(#{<<"broker">> := Name}) ->
-    Stopped = mqctl_versions:members() -- mqctl_versions:running_members(),
-    lists:member(binary_to_atom(Name, utf8), Stopped) andalso
-    mqctl_errors:fail("`~ts` is still a member", [Name]),
-    ok.

@@ -79,9 +79,7 @@ load_mnesia(_Input) ->
             mnesia:system_info(is_running) =:= yes orelse is_clustered(node()) orelse
             mqctl_errors:fail("the broker is still starting"),
             ok = mnesia:start(),
-            [ yes = mnesia:force_load_table(Table)
-              || Table <- mnesia:system_info(tables) -- [schema] ],
-            ok
+            mqctl_mnesia:force_load()
     end.
 
 

@@ -2,7 +2,8 @@
 %% cluster. Every call is safe to retry.
 -module(mqctl_members).
 
--export([place/1, leave/1, forget/1, join/1, restore_stream_coordinator/0, lock/0, ordinal/1]).
+-export([place/1, leave/1, forget/1, forget_lost/1, join/1]).
+-export([restore_stream_coordinator/0, lock/0, ordinal/1]).
 -export([record_sizes/0, sizes_to_restore/1]).
 
 
@@ -198,6 +199,17 @@ restore_stream_coordinator() ->
     end.
 
 
+%% Like `forget`, but a running member counts as forgotten: it had already rejoined when an earlier
+%% recovery was killed.
+-spec forget_lost(map()) -> ok.
+forget_lost(#{<<"broker">> := Name} = Input) ->
+    Result = mqctl_errors:tolerate(fun() -> forget(Input) end),
+    Stopped = mqctl_versions:members() -- mqctl_versions:running_members(),
+    lists:member(binary_to_atom(Name, utf8), Stopped) andalso
+    mqctl_errors:fail("`~ts` is still a member: ~ts", [Name, mqctl_errors:cause(Result)]),
+    ok.
+
+
 %% Removes a stopped broker from the cluster, along with its classic queues and quorum queue
 %% members.
 -spec forget(map()) -> ok.
@@ -210,6 +222,7 @@ forget(#{<<"broker">> := Name}) ->
     %% The connection to a powered-off node takes a minute to time out.
     erlang:disconnect_node(Broker),
     record_sizes(),
+    mqctl_versions:uses_khepri() =:= true orelse mqctl_mnesia:force_load(),
     mqctl_versions:uses_khepri() =:= true orelse mqctl_mnesia:keep_streams_led_by(Broker),
     IsMember = fun() -> lists:member(Broker, mqctl_versions:members()) end,
     Result = IsMember() andalso

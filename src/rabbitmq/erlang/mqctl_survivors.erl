@@ -38,7 +38,7 @@ unblock(_UsesKhepri, Survivors, Lost) ->
             HasMirrors andalso
             not mqctl_mnesia:has_loaded_tables() andalso
             mqctl_mnesia:promote_mirrors(Survivors, Lost),
-            rabbit_table:force_load();
+            mqctl_mnesia:force_load();
         _ ->
             resume(node())
     end.
@@ -68,6 +68,8 @@ take_over(Input) ->
         lists:partition(fun(Queue) -> hosts(Queue) -- Lost =:= [] end, Affected),
     {Replicated, Unreplicated} = lists:partition(fun(Queue) -> is_replicated(Queue) end, Orphans),
 
+    %% The survivor may have been force-booted in another way.
+    mqctl_versions:uses_khepri() =:= true orelse mqctl_mnesia:force_load(),
     mqctl_members:record_sizes(),
     [ shrink_quorum_queue(Queue, Lost)
       || Queue <- WithCopies, mqctl_queues:type(Queue) =:= quorum ],

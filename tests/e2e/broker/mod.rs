@@ -531,7 +531,7 @@ fn members(caller: &Caller<'_>) {
     caller.call_twice(Function::JoinCluster, json!({"peer": node}));
 
     caller.call(Function::AwaitSafeToStop, json!({"size": 1}));
-    caller.call(Function::RequireForgotten, json!({"broker": "rabbit@gone"}));
+    caller.call(Function::ForgetLostBroker, json!({"broker": "rabbit@gone"}));
     if caller.call(Function::ReadEvidence, json!({}))["khepri"] == true {
         caller.call_twice(Function::RegisterProjections, json!({}));
 

@@ -3,7 +3,7 @@
 -module(mqctl_mnesia).
 
 -export([durable_queues/0, durable_queues/1, has_loaded_tables/0, has_rabbit_tables/0]).
--export([unknown_queues/0, promote_mirrors/2, keep_streams_led_by/1]).
+-export([unknown_queues/0, force_load/0, promote_mirrors/2, keep_streams_led_by/1]).
 
 
 -spec durable_queues() -> [tuple()].
@@ -19,6 +19,22 @@ durable_queues(Type) ->
 -spec has_loaded_tables() -> boolean().
 has_loaded_tables() ->
     mnesia:wait_for_tables([rabbit_user], 0) =:= ok.
+
+
+%% Loads this broker's copy of each table that no running broker has loaded. RabbitMQ's own force
+%% boot skips the tables that feature flags and plugins add, and Mnesia can't remove a member while
+%% one of those is unloaded. Forcing a table without a local copy would never return.
+-spec force_load() -> ok.
+force_load() ->
+    Local = mqctl_errors:or_else(fun() -> mnesia:system_info(local_tables) end, []),
+    case mnesia:wait_for_tables(Local -- [schema], 0) of
+        {timeout, Unloaded} ->
+            %% The boot is waiting for the users, so it can't get ahead of the other tables.
+            {Last, First} = lists:partition(fun(Table) -> Table =:= rabbit_user end, Unloaded),
+            lists:foreach(fun(Table) -> yes = mnesia:force_load_table(Table) end, First ++ Last);
+        _LoadedOrStopped ->
+            ok
+    end.
 
 
 %% Mnesia can also run alongside Khepri, without any of RabbitMQ's data.
