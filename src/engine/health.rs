@@ -59,7 +59,9 @@ impl Task for VerifyHealth {
         let query = HealthQuery { expected: &expected, target, names, secrets: run.secrets };
 
         let mut report = HealthReport::default();
-        wait::poll(run, run.plan.short_timeout(LIMIT), || {
+        let limit = run.plan.short_timeout(LIMIT);
+        let mut obstacles = wait::Obstacles::new(limit);
+        wait::poll(run, limit, || {
             report = query.fetch_with(&run.context.tools, prefetch.clone().unwrap_or_default())?;
             if is_partial && report.answers.iter().all(|answer| answer.running == Some(true)) {
                 report.problems.retain(|problem| LOCKS_CLIENTS_OUT.contains(&problem.code));
@@ -68,6 +70,12 @@ impl Task for VerifyHealth {
             // Waiting wouldn't clear an old alarm, and it must not hold up the rest of the change.
             let is_alarm = |it: &Finding| matches!(it.code, ErrorCode::Mem | ErrorCode::DiskAlarm);
             report.problems.retain(|problem| !(run.report.had_alarm && is_alarm(problem)));
+
+            if let Some(problem) = report.problems.first() {
+                obstacles.show(run, &problem.title);
+            } else if let Some(FailedRead { read, reason, .. }) = report.failed.first() {
+                obstacles.show(run, &format!("`{read}`: {reason}"));
+            }
 
             let is_healthy = report.problems.is_empty() && report.failed.is_empty();
             Ok(Some(is_healthy || persistent_problem(&report).is_some()))

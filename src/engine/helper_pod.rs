@@ -97,7 +97,8 @@ impl HelperPod<'_> {
         })
     }
 
-    /// Returns the pod's deadline in seconds, including time to start up.
+    /// Returns the pod's deadline in seconds. `helper_pods::adapt` adds the time that it may take
+    /// to start.
     fn lifetime(&self) -> u32 {
         self.seconds + 70
     }

@@ -36,6 +36,11 @@ fn adapt_with(tools: &Tools, plan: &Plan, set: &Value, mut pod: Value) -> Value 
     let target = &plan.target;
     let is_denied = |pod: &Value| matches!(admission::ask(tools, target, pod), Answer::Denied(..));
 
+    // The kubelet's clock already runs while it attaches the volume and pulls the image.
+    if let Some(lifetime) = pod["spec"]["activeDeadlineSeconds"].as_u64() {
+        pod["spec"]["activeDeadlineSeconds"] = (lifetime + plan.timeout.as_secs()).into();
+    }
+
     let selecting =
         tools.read(&kubectl::list_all(target, "services,poddisruptionbudgets,statefulsets"));
     let knows_selectors = selecting.unknown().next().is_none();

@@ -70,7 +70,7 @@ pub(super) fn add_steps(target: &Target, before: &OperatorState, steps: Vec<Step
     // The RabbitmqCluster will own the claims that do not exist yet.
     plan.has_owned_claims |= before.has_missing_claims;
 
-    let holds_brokers = holds_brokers(&steps);
+    let holds_brokers = target.has_given_up() || holds_brokers(&steps);
     for step in steps {
         plan.add(step);
     }
@@ -224,9 +224,16 @@ pub(crate) fn until_reconciled(run: &Execution<'_>) -> Result<()> {
     let get = kubectl::get(target, &wanted);
 
     let mut state = ClusterState::default();
+    let mut obstacles = wait::Obstacles::new(limit);
     wait::poll(run, limit, || {
         let Some(objects) = wait::fetch_objects(run, &get)? else { return Ok(None) };
         state = ClusterState::from_objects(&objects, names)?;
+        if !state.is_reconciled() {
+            let failure = state.rabbitmq_cluster.as_ref().and_then(RabbitmqCluster::failure);
+            let reason = failure.map(|reason| format!(": {reason}")).unwrap_or_default();
+            obstacles
+                .show(run, &format!("the operator hasn't applied the RabbitmqCluster{reason}"));
+        }
         Ok(Some(state.is_reconciled() && state.claims.len() == names.claims.len()))
     })?;
 

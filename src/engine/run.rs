@@ -141,7 +141,7 @@ pub(crate) fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()>
         Action::Wait(condition) => {
             wait::wait_for(run, condition)?;
             if *condition == Condition::AllReady && !run.report.absent.is_empty() {
-                run.done_message = Some("The brokers that can start are ready".to_owned());
+                run.done_message = Some("Enough brokers are ready to serve clients".to_owned());
             }
             Ok(())
         }

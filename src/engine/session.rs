@@ -18,7 +18,7 @@ use super::report::{ExecutionReport, TaskOutput};
 use super::roll_call::watch::RollCall;
 use super::{
     Impact, Plan, PlanRun, StepId, backlog, backup_job, chart_review, deferred, fallback, gitops,
-    guard, health, kept_secrets, old_passwords, outdated, ownership, run, sequence,
+    guard, health, kept_secrets, old_passwords, outdated, ownership, run, scheduling, sequence,
 };
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -157,7 +157,12 @@ impl Context {
             Ok(_) => {}
         }
 
-        let mut report = self.execute(plan, secrets, Journals::default())?;
+        let mut plan = plan.clone();
+        if let Some(timeout) = self.globals.timeout {
+            plan.request_timeout(timeout);
+        }
+
+        let mut report = self.execute(&plan, secrets, Journals::default())?;
         self.stop_if_interrupted()?;
         match report.failed.take() {
             Some((_, error)) => Err(error),
@@ -282,8 +287,9 @@ impl Context {
                 || RollCall::begin(self, plan, earlier.clients),
             )
         };
+        let last_reads = || outdated::require_same_state_after(self, plan, read_baselines);
         let (baseline, roll_call) = lock
-            .with_renewal(|| outdated::require_same_state_after(self, plan, read_baselines))
+            .with_renewal(|| scheduling::require_nodes_during(self, plan, last_reads))
             .inspect_err(|_| lock.release_unused())?;
 
         if should_save {

@@ -123,6 +123,15 @@ an_exception_tells_no_values_test() ->
     ?assertEqual(<<"unknown reason">>, call('mqctl_errors:describe', [exit, <<"secret">>, []])).
 
 
+an_exception_tells_its_whole_cause_test() ->
+    Cause = fun(Reason) -> call('mqctl_errors:cause', [Reason]) end,
+    Refusal = {error, {failed_to_remove_node, rabbit@b, {no_exists, states}}},
+    ?assertEqual(<<"failed_to_remove_node (rabbit@b, no_exists, states)">>,
+                 Cause({'EXIT', {exception, Refusal, [{rabbit_mnesia, e, 1, []}]}})),
+    ?assertEqual(<<"waiting (users, queues)">>, Cause({waiting, [users, queues]})),
+    ?assertEqual(<<"refused">>, Cause({refused, "secret", [set, <<"secret">>], [a | b], 1234})).
+
+
 a_failure_tells_its_sentence_test() ->
     Failure = (catch call('mqctl_errors:fail', ["~b queues", [2]])),
     ?assertEqual(<<"2 queues">>, call('mqctl_errors:describe', [throw, Failure, []])).

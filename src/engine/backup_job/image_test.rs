@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -13,7 +13,7 @@ use crate::engine::{Task, wait};
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
 use crate::kube::objects::job::Job;
-use crate::kube::objects::{self, Kind, ObjectName};
+use crate::kube::objects::{Kind, ObjectName};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::journal::FORMAT;
@@ -23,8 +23,6 @@ use crate::system::process::StdinPart;
 use crate::system::units::format_duration;
 use crate::text::printable::one_line;
 
-/// Covers an image pull.
-const LIMIT: Duration = Duration::from_secs(300);
 const CONTAINER: &str = "version";
 
 #[derive(Debug)]
@@ -47,7 +45,7 @@ struct Versions {
 
 impl Task for ImageTest {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.create(target), delete(target)]
+        vec![self.create(target, Duration::ZERO), delete(target)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
@@ -72,19 +70,25 @@ impl ImageTest {
     /// `None` for a version that doesn't say.
     fn fetch_format(&self, run: &Execution<'_>) -> Result<Option<u64>> {
         let target = &run.plan.target;
-        run.require(self.create(target).command())?;
+        let limit = run.plan.timeout;
+        run.require(self.create(target, limit).command())?;
         let job = run.context.tools.api(target).get::<Job>(&job_name(target).name).require()?;
         let selector = format!("controller-uid={}", job.context("its Job is gone")?.metadata.uid);
 
-        let limit = run.plan.short_timeout(LIMIT);
-        let mut finished = None;
-        wait::poll(run, limit, || {
+        let finished = wait::until_clear(run, limit, || {
             let pods = run.read(&kubectl::list_all(target, "pods").with_labels(&selector));
-            finished = pods.require()?.pop().map(|pod| if_finished(&pod)).transpose()?.flatten();
-            Ok(Some(finished.is_some()))
+            let Some(object) = pods.require()?.pop() else {
+                return Ok(Err("its Job has no pod".to_owned()));
+            };
+            let pod = BrokerPod::read(&object, CONTAINER)?;
+            Ok(if has_finished(&pod)? {
+                Ok(pod.name)
+            } else {
+                Err(wait::describe_start(run, &pod))
+            })
         })?;
-        let pod =
-            finished.with_context(|| format!("it didn't finish in {}", format_duration(limit)))?;
+        let pod = finished
+            .map_err(|state| anyhow!("it didn't finish in {}: {state}", format_duration(limit)))?;
 
         let in_job = Target { container: CONTAINER.to_owned(), ..target.clone() };
         let log = run.require(&kubectl::logs(&in_job, &pod, false))?;
@@ -94,7 +98,7 @@ impl ImageTest {
 
     /// The pod gets no credentials, and nothing but its admission settings from the old one. If
     /// mqctl is killed, Kubernetes removes it.
-    fn create(&self, target: &Target) -> Op {
+    fn create(&self, target: &Target, limit: Duration) -> Op {
         let old = PodTemplate::of(&self.pod_template).spec;
         let container = old.containers.first().cloned().unwrap_or_default();
         let spec = json!({
@@ -118,7 +122,7 @@ impl ImageTest {
             "metadata": {"name": name.name, "labels": target.own_labels()},
             "spec": {
                 "backoffLimit": 0,
-                "activeDeadlineSeconds": LIMIT.as_secs() + 10,
+                "activeDeadlineSeconds": limit.as_secs() + 10,
                 "ttlSecondsAfterFinished": 60,
                 "template": {"metadata": self.pod_template["metadata"], "spec": spec},
             },
@@ -127,17 +131,16 @@ impl ImageTest {
     }
 }
 
-/// Returns the pod's name once its container has exited successfully.
-fn if_finished(object: &Value) -> Result<Option<String>> {
-    let pod = BrokerPod::read(object, CONTAINER)?;
+/// Whether the pod's container has exited successfully.
+fn has_finished(pod: &BrokerPod) -> Result<bool> {
     if let Some(PodState::ImagePullFailed(reason)) = pod.obstacle() {
         bail!("{reason}");
     }
 
     let status = pod.object.status.container(CONTAINER);
-    let Some(end) = status.and_then(|it| it.state.terminated.as_ref()) else { return Ok(None) };
+    let Some(end) = status.and_then(|it| it.state.terminated.as_ref()) else { return Ok(false) };
     ensure!(end.exit_code == 0, "`mqctl version` exited with {} {}", end.exit_code, end.message);
-    Ok(Some(objects::name(object).to_owned()))
+    Ok(true)
 }
 
 fn job_name(target: &Target) -> ObjectName {

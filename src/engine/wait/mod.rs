@@ -9,7 +9,6 @@ use serde_json::Value;
 use super::Condition;
 use super::execution::{CONTINUE, Execution, timed_out};
 use super::manual_pause;
-use crate::engine::helper_pod::{self, Stage};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -20,21 +19,22 @@ use crate::rabbitmq::BootPhase::{
     AtGate, MetadataStore, RecoveringQueues, StartupComplete, WaitingForTables,
 };
 use crate::system::clock;
-use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::units::format_duration;
-use crate::text::printable::one_line;
 use delays::Delays;
 use failed_starts::FailedStarts;
 use not_ready::{not_ready, wont_start};
 use rollout::Rollout;
-use stuck_pods::StuckPods;
 
-pub(crate) use stuck_pods::awaits_node;
+pub(crate) use helper_pods::{current_warnings, describe_start, show_helper};
+pub(crate) use retries::{Obstacles, until_accepted, until_clear, until_succeeds};
+pub(crate) use stuck_pods::{StuckPods, awaits_node};
 
 mod delays;
 mod failed_starts;
+mod helper_pods;
 mod milestones;
 mod not_ready;
+mod retries;
 mod rollout;
 mod stuck_pods;
 
@@ -65,10 +65,8 @@ pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()>
         Condition::WaitingForPeers(pods) => until_each(run, pods, waits_or_serves),
         Condition::Booted(pods) => until_each(run, pods, has_booted),
         Condition::Ready(pods) => until_each(run, pods, |state| *state == PodState::Ready),
-        Condition::Completed(pod, limit) => {
-            until_stage(run, pod, Stage::Succeeded, run.plan.requested_timeout.unwrap_or(*limit))
-        }
-        Condition::Running(pod) => until_stage(run, pod, Stage::Running, run.plan.timeout),
+        Condition::Completed(pod, limit) => helper_pods::until_completed(run, pod, *limit),
+        Condition::Running(pod) => helper_pods::until_started(run, pod),
         Condition::Started(pods) => until_each(run, pods, has_started),
     }
 }
@@ -78,16 +76,21 @@ pub(crate) fn observe(
     run: &Execution<'_>,
     pods: &[String],
 ) -> Result<(Option<BrokerSet>, Vec<BrokerPod>)> {
+    const UNOBSERVED: &str = "Kubernetes hasn't acted on the StatefulSet";
+
     let mut last = None;
+    let mut obstacles = Obstacles::new(run.plan.timeout);
     poll(run, run.plan.timeout, || {
         let Some(now) = Rollout::fetch(run, None)? else { return Ok(None) };
         if now.stateful_set.as_ref().is_none_or(BrokerSet::is_observed) {
             last = Some(now);
+        } else {
+            obstacles.show(run, UNOBSERVED);
         }
         Ok(Some(last.is_some()))
     })?;
 
-    let now = last.ok_or_else(|| timed_out("Kubernetes hasn't acted on the StatefulSet"))?;
+    let now = last.ok_or_else(|| timed_out(UNOBSERVED))?;
     let find = |name: &String| {
         let found = now.pods.iter().find(|pod| pod.name == *name);
         found.cloned().unwrap_or_else(|| BrokerPod::missing(name))
@@ -168,7 +171,8 @@ fn until(
     if let Some(rollout) = last.as_ref().filter(|rollout| has_enough(run, rollout)) {
         let failing = rollout.pods.iter().filter(|pod| !pod.is_running() || pod.fails_to_start());
         for pod in failing.filter(|pod| is_awaited(pod)) {
-            go_on_without(pod, pod.state.to_string());
+            let limit = format_duration(run.plan.timeout);
+            go_on_without(pod, format!("not ready after {limit}: {}", pod.state));
         }
         if is_done(rollout) {
             return Ok(());
@@ -256,116 +260,6 @@ fn require_scaled_down(run: &Execution<'_>, pods: &[String]) -> Result<()> {
         return Err(manual_pause::scaled_up_again(run.plan, &sync.object).into());
     }
     Ok(())
-}
-
-/// Waits for a helper pod's script to reach this stage.
-fn until_stage(run: &Execution<'_>, name: &str, wanted: Stage, limit: Duration) -> Result<()> {
-    let target = &run.plan.target;
-    let get = kubectl::get(target, &[Kind::Pod.named(name).to_string()]);
-
-    let mut stuck_pods = StuckPods::default();
-    let reached = poll(run, limit, || {
-        let Some(pods) = fetch_objects(run, &get)? else { return Ok(None) };
-        let Some(object) = pods.first() else { return Ok(Some(false)) };
-        let pod = BrokerPod::read(object, helper_pod::CONTAINER)?;
-
-        let stage = Stage::of(&pod.object.status);
-        if stage == wanted {
-            return Ok(Some(true));
-        }
-        if stage != Stage::Failed {
-            show_helper(run, &pod);
-            stuck_pods.check(run, &pod)?;
-            return Ok(Some(false));
-        }
-
-        // The reason comes from the node if it rejected the pod, or else from the script.
-        let status = &pod.object.status;
-        let exit = status.container(helper_pod::CONTAINER).and_then(|it| it.latest_exit());
-        let reason = status.message.as_deref().or(exit.map(|exit| exit.message.trim()));
-        let text = match reason.filter(|reason| !reason.is_empty()) {
-            Some(reason) => format!("the helper pod `{name}` failed: {}", one_line(reason)),
-            None => format!("the helper pod `{name}` failed"),
-        };
-        let logs = target.kubectl(&["logs", name, "--container", helper_pod::CONTAINER]);
-        Err(Failure::new(ErrorKind::Failed, text).hint(logs.comment("shows its output")).into())
-    });
-
-    run.progress.clear_pods();
-    if !reached? {
-        let verb = if wanted == Stage::Running { "start" } else { "complete" };
-        let text =
-            format!("the helper pod `{name}` did not {verb} within {}", format_duration(limit));
-        let events = target.kubectl(&["events", "--for", &Kind::Pod.named(name).to_string()]);
-        return Err(timed_out(text).hint(events.comment("shows why")).into());
-    }
-    Ok(())
-}
-
-pub(crate) fn show_helper(run: &Execution<'_>, pod: &BrokerPod) {
-    match Stage::of(&pod.object.status) {
-        Stage::Starting => run.progress.pod(&pod.name, &pod.state.to_string(), pod.state.tenths()),
-        Stage::Running => run.progress.pod(&pod.name, "running", 5),
-        Stage::Succeeded => run.progress.pod(&pod.name, "completed", 10),
-        Stage::Failed => run.progress.pod(&pod.name, "failed", 1),
-    }
-}
-
-/// Repeats the call until it succeeds. Reports the number of attempts if there was more than one.
-pub(crate) fn until_succeeds(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
-    let mut tries = 0;
-    let mut problem = String::new();
-    let reached = poll(run, run.plan.timeout, || {
-        let reply = run.run(call)?;
-        tries += 1;
-        if !reply.success() {
-            problem = reason_to_repeat(&reply)?;
-        }
-        Ok(Some(reply.success()))
-    })?;
-
-    if !reached {
-        return Err(timed_out(format!("failed {tries} times: {problem}")).into());
-    }
-    if tries > 1 {
-        run.progress.message(&format!("Succeeded after {tries} attempts"));
-    }
-    Ok(())
-}
-
-/// Repeats the call until a booting broker accepts it, showing each pod's state in the meantime.
-pub(super) fn until_accepted(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
-    let mut last = None;
-    let mut problem = String::new();
-    let reached = poll(run, run.plan.timeout, || {
-        let reply = run.run(call)?;
-        if reply.success() {
-            return Ok(Some(true));
-        }
-        problem = reason_to_repeat(&reply)?;
-
-        let Some(rollout) = Rollout::fetch(run, last.as_ref())? else { return Ok(None) };
-        for pod in &rollout.pods {
-            run.progress.broker(&milestones::update_for(pod));
-        }
-        last = Some(rollout);
-        Ok(Some(false))
-    })?;
-
-    run.progress.clear_pods();
-    if reached { Ok(()) } else { Err(not_ready(run, last.as_ref()).context(problem)) }
-}
-
-/// Returns the failure message of a call that is worth retrying.
-///
-/// # Errors
-/// The user doesn't have permission to make the call.
-fn reason_to_repeat(reply: &CommandOutput) -> Result<String> {
-    let failure = kubectl::from_output("kubectl exec", reply);
-    if failure.kind == ErrorKind::PermissionDenied {
-        return Err(failure.into());
-    }
-    Ok(failure.message)
 }
 
 /// The kind of error for a pod that won't start. Unless the plan's own change is the likely cause,

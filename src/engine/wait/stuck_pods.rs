@@ -14,22 +14,20 @@ use crate::text::printable::one_line;
 
 /// Long enough for the kubelet to retry a pull, and for an autoscaler to notice the pod.
 const GRACE_SECONDS: i64 = 15;
-/// A good change shouldn't be rolled back over a registry's hiccup, so this allows for three pulls.
-const ROLLOUT_GRACE_SECONDS: i64 = 60;
-
-/// The events that Cluster Autoscaler and Karpenter emit when they provision a node for a pod.
-const NODE_IS_COMING: [&str; 2] = ["TriggeredScaleUp", "Nominated"];
+/// Nobody should roll back a good change or give up on a broker over a registry's hiccup, so this
+/// allows for three pulls.
+const LONG_GRACE_SECONDS: i64 = 60;
 
 /// The stuck pods, and when each was first seen to be stuck.
 #[derive(Default)]
-pub(super) struct StuckPods(BTreeMap<String, i64>);
+pub(crate) struct StuckPods(BTreeMap<String, i64>);
 
 impl StuckPods {
     /// # Errors
     /// The pod has been stuck for a while, and the plan doesn't wait for stuck pods.
     pub(super) fn check(&mut self, run: &Execution<'_>, pod: &BrokerPod) -> Result<()> {
         let grace = match run.plan.fallback {
-            Some(_) => ROLLOUT_GRACE_SECONDS,
+            Some(_) => LONG_GRACE_SECONDS,
             None if run.plan.fails_on_stuck_pods => GRACE_SECONDS,
             None => return Ok(()),
         };
@@ -42,6 +40,11 @@ impl StuckPods {
     /// Why the pod has been stuck for a while, if it has.
     pub(super) fn reason(&mut self, run: &Execution<'_>, pod: &BrokerPod) -> Option<String> {
         self.find(run, pod, GRACE_SECONDS).map(|obstacle| obstacle.to_string())
+    }
+
+    /// Whether the pod has been stuck for long enough to conclude that it can't start.
+    pub(crate) fn is_hopeless(&mut self, run: &Execution<'_>, pod: &BrokerPod) -> bool {
+        self.find(run, pod, LONG_GRACE_SECONDS).is_some()
     }
 
     fn find(&mut self, run: &Execution<'_>, pod: &BrokerPod, grace: i64) -> Option<PodState> {
@@ -83,11 +86,7 @@ fn failure(kind: ErrorKind, pod: &str, obstacle: &PodState) -> Failure {
 /// Whether an autoscaler is provisioning a node for the pod.
 pub(crate) fn awaits_node(run: &Execution<'_>, pod: &BrokerPod) -> bool {
     let events = run.context.tools.api(&run.plan.target).list::<Event>().visible();
-
-    events.iter().any(|event| {
-        event.involved_object.uid.as_ref() == Some(&pod.uid)
-            && NODE_IS_COMING.contains(&event.reason.as_str())
-    })
+    events.iter().any(|event| event.announces_node_for(&pod.uid))
 }
 
 #[cfg(test)]
@@ -106,7 +105,7 @@ mod tests {
         ] {
             let pod =
                 BrokerPod { state: PodState::Unschedulable(reason.into()), ..BrokerPod::default() };
-            let obstacle = stuck.lasting_obstacle(&pod, ROLLOUT_GRACE_SECONDS, now);
+            let obstacle = stuck.lasting_obstacle(&pod, LONG_GRACE_SECONDS, now);
             assert_eq!(obstacle.is_some(), fails, "after {now} seconds");
         }
     }

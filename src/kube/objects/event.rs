@@ -61,6 +61,12 @@ impl Event {
             && words.next() == Some("failed")
     }
 
+    /// Whether Cluster Autoscaler or Karpenter is provisioning a node for the pod with this UID.
+    pub(crate) fn announces_node_for(&self, uid: &str) -> bool {
+        self.involved_object.uid.as_deref() == Some(uid)
+            && matches!(self.reason.as_str(), "TriggeredScaleUp" | "Nominated")
+    }
+
     pub(crate) fn is_failed_scheduling(&self) -> bool {
         self.reason == "FailedScheduling"
     }

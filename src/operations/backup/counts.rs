@@ -34,10 +34,8 @@ const MAX_ROWS: usize = 20;
 
 /// Counts the messages, retrying until every queue responds.
 pub(super) fn fetch(run: &Execution<'_>, pod: &str) -> Result<MessageCounts> {
-    let mut answer = Err(String::new());
-    wait::poll(run, run.plan.short_timeout(SETTLING), || {
-        answer = message_counts::count_messages().ask(&run.context.tools, &run.plan.target, pod)?;
-        Ok(Some(answer.is_ok()))
+    let answer = wait::until_clear(run, run.plan.short_timeout(SETTLING), || {
+        message_counts::count_messages().ask(&run.context.tools, &run.plan.target, pod)
     })?;
     answer.map_err(|reason| anyhow!("could not count the messages on `{pod}`: {reason}"))
 }
@@ -134,15 +132,18 @@ impl Task for CompareCounts {
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let manifest = &self.0.manifest;
         let mut comparison = CountComparison::default();
-        let counted = wait::poll(run, SETTLING.min(run.plan.timeout), || {
+        let counted = wait::until_clear(run, SETTLING.min(run.plan.timeout), || {
             comparison = CountComparison::new(manifest, &fetch(run, &manifest.newest().pod)?);
-            Ok(Some(!comparison.has_losses()))
+            if comparison.has_losses() {
+                return Ok(Err("some queues have fewer messages than the backup".to_owned()));
+            }
+            Ok(Ok(()))
         });
 
         for op in Holds::new(manifest).admit_clients(&run.plan.target) {
             run.require(op.command())?;
         }
-        counted?;
+        counted?.ok();
         run.report.set(comparison);
         Ok(())
     }

@@ -86,7 +86,7 @@ impl MajorityGuard {
         let profile = &self.release.profile;
         let name = &profile.name;
         let is_complete = self.are_all_ready
-            && cluster.running.len() == profile.replicas as usize
+            && cluster.running.len() == self.release.names.pods.len()
             && cluster.running == cluster.brokers;
 
         let obstacle = self.pods.iter().find_map(|pod| obstacle(cluster, pod, self.small_queues));
@@ -149,8 +149,9 @@ pub(crate) fn require_intact(live: &Live, pods: &[&str]) -> Arc<dyn Guard> {
 /// The guard for a restart. If it `is_resumed`, the broker that went last may not be back yet.
 pub(super) fn require_spare_broker(live: &Live, pods: &[&str], is_resumed: bool) -> Arc<dyn Guard> {
     // With fewer than three brokers every restart interrupts the queues, so a refusal would protect
-    // nothing.
-    let small_queues = if live.size() >= 3 { SmallQueues::Refuse } else { SmallQueues::Pause };
+    // nothing. Nor can a queue that lost members to given-up brokers get them back yet.
+    let can_spare_one = live.size() >= 3 && !live.target().has_given_up();
+    let small_queues = if can_spare_one { SmallQueues::Refuse } else { SmallQueues::Pause };
     let awaited = if is_resumed { Awaited::BrokersAndMembers } else { Awaited::Nothing };
     let guard = MajorityGuard::new(live, pods, small_queues, awaited);
     Arc::new(MajorityGuard { warns: true, ..guard })
@@ -227,12 +228,10 @@ fn wait_out(
     find: impl Fn(Result<ClusterQueues, String>) -> Option<String>,
 ) -> Result<Option<String>> {
     let list_queues = queues::list(&run.plan.target, pod);
-    let mut obstacle = None;
-    wait::poll(run, run.plan.short_timeout(limit), || {
-        obstacle = find(queues::read(&run.run(&list_queues)?));
-        Ok(Some(obstacle.is_none()))
+    let answer = wait::until_clear(run, run.plan.short_timeout(limit), || {
+        Ok(find(queues::read(&run.run(&list_queues)?)).map_or(Ok(()), Err))
     })?;
-    Ok(obstacle)
+    Ok(answer.err())
 }
 
 /// Why the broker in this pod can't safely stop now, or `None` if it can.

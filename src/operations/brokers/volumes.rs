@@ -197,15 +197,14 @@ fn rename(
         run.require(kubectl::create(target, Kind::PersistentVolumeClaim, claim).command())?;
     }
 
-    let is_bound = wait::poll(run, run.plan.timeout, || {
+    let binding = wait::until_clear(run, run.plan.timeout, || {
         let renamed = run.context.tools.api(target).get::<VolumeClaim>(name).require()?;
-        Ok(Some(
-            renamed.is_some_and(|it| it.status.phase == "Bound" && it.spec.volume_name == volume),
-        ))
+        if renamed.is_some_and(|it| it.status.phase == "Bound" && it.spec.volume_name == volume) {
+            return Ok(Ok(()));
+        }
+        Ok(Err(format!("PVC `{name}` was not bound to volume `{volume}`")))
     })?;
-    if !is_bound {
-        return Err(timed_out(format!("PVC `{name}` was not bound to volume `{volume}`")).into());
-    }
+    binding.map_err(timed_out)?;
 
     // A claim that was already deleted disappears with its pod.
     if former.fields.metadata.deletion_timestamp.is_none() {

@@ -60,10 +60,14 @@ impl Task for AddressCheck {
 impl AddressCheck {
     fn wait_for_address(&self, run: &Execution<'_>) -> Result<ExternalAddress> {
         let mut last = None;
+        let mut obstacles = wait::Obstacles::new(self.timeout);
         wait::poll(run, self.timeout, || {
             let Some((service, address)) = self.fetch_service(run)? else { return Ok(None) };
             // When the requested address changes, the Service keeps its old one for a while.
             let is_done = address.is_some() && service.unassigned_ip().is_none();
+            if !is_done {
+                obstacles.show(run, "the Service doesn't have its address yet");
+            }
             last = Some((service, address));
             Ok(Some(is_done))
         })?;

@@ -76,8 +76,13 @@ impl ClusterEndpoint {
     /// Polls the cluster until it returns a complete inventory.
     fn wait_for_inventory(&self, run: &Execution<'_>) -> Result<ClusterInventory> {
         let mut last = None;
-        wait::poll(run, run.plan.short_timeout(ELECTION), || {
+        let limit = run.plan.short_timeout(ELECTION);
+        let mut obstacles = wait::Obstacles::new(limit);
+        wait::poll(run, limit, || {
             last = self.fetch_inventory(run)?;
+            if !last.as_ref().is_some_and(is_complete) {
+                obstacles.show(run, &self.incomplete_answer(last.as_ref()).message);
+            }
             Ok(Some(last.as_ref().is_some_and(is_complete)))
         })?;
         Ok(self.require_complete(last)?)

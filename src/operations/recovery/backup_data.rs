@@ -29,8 +29,8 @@ use crate::ui::prompt;
 
 /// Copying a large volume takes minutes.
 pub(super) const COPY_SECONDS: u32 = 3600;
-/// Extra time to schedule a helper pod and pull its image.
-const START_SECONDS: u32 = 60;
+/// Extra time for Kubernetes to report that a script has ended.
+const REPORT_SECONDS: u32 = 60;
 
 impl Recovery<'_> {
     /// This step runs before the recovery is recorded in the journal. A resumed run therefore
@@ -132,7 +132,7 @@ impl Recovery<'_> {
             .collect();
         let names: Vec<&str> = helpers.iter().map(|(name, _)| *name).collect();
         let delete = helper_pod::delete(self.target, &names);
-        let timeout = Duration::from_secs((seconds + START_SECONDS).into());
+        let timeout = Duration::from_secs((seconds + REPORT_SECONDS).into());
 
         // A helper pod left over from an earlier run wouldn't run again.
         step = step.run(delete.clone());

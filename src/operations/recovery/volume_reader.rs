@@ -1,6 +1,7 @@
 //! Reads the volumes of pods that aren't running, using one helper pod each, after the user agrees.
 
-use std::ops::ControlFlow::{Break, Continue};
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -12,10 +13,11 @@ use crate::diagnosis::outage::evidence::absence::Absence;
 use crate::diagnosis::outage::evidence::broker_reading::BrokerReading;
 use crate::diagnosis::outage::evidence::probe_script::script;
 use crate::diagnosis::outage::evidence::read_brokers::{BrokerReadings, ReadRequest};
-use crate::engine::execution::{Execution, timed_out};
+use crate::engine::execution::Execution;
 use crate::engine::helper_pod::{self, HelperPod, Stage};
 use crate::engine::report::TaskOutput;
 use crate::engine::{Plan, Step, Task, Verb, helper_pods, wait};
+use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::kube::api::Denier;
 use crate::kube::kubectl;
@@ -25,24 +27,20 @@ use crate::kube::objects::{self, Event, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::preview::render::render_chart;
-use crate::live::state::{BrokerPod, ClusterState};
+use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::profile::Release;
 use crate::system::secret::SecretStore;
-use crate::system::timestamp::Timestamp;
-use crate::system::{clock, units};
+use crate::system::units::format_duration;
 use crate::text::plurals;
 use crate::text::text;
 use crate::ui::output;
 
-/// How long to wait for the helper pods. They usually take three seconds, but if a volume's node is
-/// down, its helper pod never starts.
-const LIMIT: Duration = Duration::from_secs(60);
+/// With a shorter `--timeout`, a recovery stops rather than go on without a volume.
+const MIN_LIMIT: Duration = Duration::from_secs(60);
 
-/// How long a healthy volume may take to attach. Kubernetes waits six minutes before it takes one
-/// away from a lost node.
-const ATTACH_SECONDS: i64 = 600;
-
-const PAUSE: Duration = Duration::from_millis(500);
+/// Attaching a healthy volume may fail for this long, because Kubernetes waits six minutes before
+/// it takes one away from a lost node.
+const DETACH_LIMIT: Duration = Duration::from_secs(7 * 60);
 
 /// Reads the volumes that mqctl couldn't read any other way. If `is_optional` is set and the user
 /// can't be asked about helper pods, the volumes are skipped, with a reason that mentions the flag
@@ -60,11 +58,20 @@ pub(crate) fn read_unread_volumes(
     let mut nodes = readings.nodes.clone();
     let mut set = request.state.stateful_set.as_ref().map(|set| set.manifest.clone());
 
+    let events =
+        LazyCell::new(|| context.tools.api(&request.release.target).list::<Event>().visible());
+    let awaits_node = |pod: &BrokerPod| {
+        matches!(pod.state, PodState::Unschedulable(_))
+            && events.iter().any(|event| event.announces_node_for(&pod.uid))
+    };
+
     // One helper pod for each unread volume that another pod can mount.
     let mut unread = Vec::new();
     let mut helpers = Vec::new();
     for (ordinal, node) in nodes.iter_mut().enumerate() {
-        // Whatever keeps the broker's pod from starting would hold up a helper pod too.
+        node.absence.take_if(|why| *why == Absence::Blocked && awaits_node(&node.pod));
+
+        // Whatever else keeps the broker's pod from starting would hold up a helper pod too.
         if node.reading.is_ok() || node.runs() || node.absence.is_some() {
             continue;
         }
@@ -141,7 +148,6 @@ fn plan(
         manifests: helpers.to_vec(),
         set,
         helpers: helpers.iter().map(|pod| objects::name(pod).to_owned()).collect(),
-        pending_since: pods.iter().map(|pod| creation_time(state, pod)).collect(),
     };
 
     let object = match helpers.len() {
@@ -160,11 +166,6 @@ fn plan(
         only_reads_data: true,
         ..Plan::new(command, release, state, steps)
     }
-}
-
-fn creation_time(state: &ClusterState, pod: &str) -> Option<Timestamp> {
-    let pod = state.pods.iter().find(|it| it.name == pod)?;
-    Timestamp::read(&pod.object.metadata.creation_timestamp)
 }
 
 /// Plans to delete helper pods left by an earlier mqctl process. Only the Lease guarantees that no
@@ -234,8 +235,6 @@ struct ReadVolumes {
     manifests: Vec<Value>,
     set: Value,
     helpers: Vec<String>,
-    /// For each helper pod, when the broker's own pod was created, if it exists.
-    pending_since: Vec<Option<Timestamp>>,
 }
 
 impl Task for ReadVolumes {
@@ -250,7 +249,7 @@ impl Task for ReadVolumes {
         let pods = helper_pods::adapt_all(run, &self.set, &self.manifests);
         let reply = context.tools.run(helper_pod::create(target, &pods).command())?;
         let outputs = if reply.success() {
-            collect_output(run, self)
+            collect_output(run, &self.helpers)
         } else {
             // A policy that rejects helper pods may well admit the brokers. So may a quota that had
             // room for some of them.
@@ -292,99 +291,99 @@ impl TaskOutput for VolumeOutputs {}
 
 /// Waits until the helper pods have printed everything. Their output is complete a second or two
 /// before Kubernetes reports that they've exited.
-fn collect_output(run: &Execution<'_>, task: &ReadVolumes) -> Result<Vec<Result<String, Unread>>> {
-    let ReadVolumes { helpers, pending_since, .. } = task;
-    let context = run.context;
+fn collect_output(run: &Execution<'_>, helpers: &[String]) -> Result<Vec<Result<String, Unread>>> {
     let target = &run.plan.target;
+    let names: Vec<String> = helpers.iter().map(|it| Kind::Pod.named(it).to_string()).collect();
     let read_logs = || -> Result<Vec<String>> {
-        let logs = context.tools.run(&kubectl::reader_logs(target))?.stdout;
+        let logs = run.context.tools.run(&kubectl::reader_logs(target))?.stdout;
         let lines = |pod: &String| kubectl::container_lines(&logs, pod, helper_pod::CONTAINER);
         Ok(helpers.iter().map(lines).collect())
     };
 
     let mut texts = Vec::new();
-    let mut pods = Vec::new();
-    let check = || {
+    let mut stuck_pods = wait::StuckPods::default();
+    let mut found = BTreeMap::new();
+    let is_done = wait::poll(run, run.plan.timeout, || {
         texts = read_logs()?;
         if texts.iter().all(|text| text.trim_end().ends_with("@@ end")) {
-            return Ok(Break(true));
+            return Ok(Some(true));
+        }
+
+        let Some(pods) = wait::fetch_objects(run, &kubectl::get(target, &names))? else {
+            return Ok(None);
+        };
+        found.clear();
+        for pod in &pods {
+            let pod = BrokerPod::read(pod, helper_pod::CONTAINER)?;
+            let absence = Absence::of_pod(&pod).filter(|why| why.is_node_lost());
+            let blocked = stuck_pods.is_hopeless(run, &pod).then_some(Absence::Blocked);
+            found.insert(pod.name.clone(), Helper { pod, absence: absence.or(blocked) });
         }
 
         // A failed script doesn't print the end marker. It may have printed more before it exited.
-        pods = fetch_pods(context, target, helpers)?;
-        let ended = pods
-            .iter()
-            .filter(|pod| Stage::of(&pod.object.status).has_ended() || pod.has_lost_its_node());
-        if ended.count() == helpers.len() {
+        if found.values().all(Helper::is_settled) {
             texts = read_logs()?;
-            return Ok(Break(true));
+            return Ok(Some(true));
         }
-
-        for pod in &pods {
-            wait::show_helper(run, pod);
+        for helper in found.values() {
+            wait::show_helper(run, &helper.pod);
         }
-        Ok(Continue(false))
-    };
-    let limit = LIMIT.min(context.timeout_or(LIMIT));
-    let is_done = clock::poll(limit, |_| PAUSE, || context.stop_if_interrupted(), check)?;
+        Ok(Some(false))
+    })?;
 
     // A short `--timeout` must not make a recovery overlook the volume with the newest data.
-    if !is_done && limit < LIMIT {
-        let limit = units::format_duration(limit);
-        let failure = timed_out(format!("the helper pods did not complete within {limit}"));
-        return Err(failure.hint("use a --timeout of at least 1m").into());
+    if let Some(limit) = run.plan.requested_timeout.filter(|limit| !is_done && *limit < MIN_LIMIT) {
+        let text = format!("the helper pods did not complete within {}", format_duration(limit));
+        let failure = Failure::new(ErrorKind::TimedOut, text);
+        return Err(failure.hint("run the same command with a --timeout of at least 1m").into());
     }
 
-    let mut events = Vec::new();
-    if !is_done {
-        events = context.tools.api(target).list::<Event>().visible();
-    }
-    let now = Timestamp(context.now().as_second());
-
-    let outputs = helpers.iter().zip(texts).zip(pending_since).map(|((helper, text), since)| {
-        if !text.is_empty() {
-            return Ok(text);
-        }
-        let is_overdue = since.is_some_and(|since| since.plus(ATTACH_SECONDS) < now);
-        let pod = pods.iter().find(|pod| pod.name == *helper);
-        let absence = pod.and_then(|pod| absence_like(pod, &events, is_overdue));
-        Err(Unread { reason: explain_no_output(helper, &pods), absence })
+    let outputs = helpers.iter().zip(texts).map(|(name, text)| match found.get(name) {
+        _ if !text.is_empty() => Ok(text),
+        Some(helper) => Err(helper.explain_no_output(run)),
+        None => Err(Unread { reason: format!("helper pod `{name}` was deleted"), absence: None }),
     });
     Ok(outputs.collect())
 }
 
+struct Helper {
+    pod: BrokerPod,
+    /// Set once Kubernetes has shown that the pod can't start.
+    absence: Option<Absence>,
+}
+
+impl Helper {
+    fn is_settled(&self) -> bool {
+        self.absence.is_some() || Stage::of(&self.pod.object.status).has_ended()
+    }
+
+    fn explain_no_output(&self, run: &Execution<'_>) -> Unread {
+        let (pod, mut absence) = (&self.pod, self.absence);
+        let status = &pod.object.status;
+
+        let problem = if let Some(why) = &status.message {
+            // This is where the kubelet reports that the node doesn't have enough resources.
+            format!("did not run: {why}")
+        } else if Stage::of(status) != Stage::Starting {
+            "produced no output".to_owned()
+        } else if absence.is_some() {
+            pod.state.to_string()
+        } else {
+            let limit = run.plan.timeout;
+            absence = absence_after(limit, &wait::current_warnings(run, pod));
+
+            let (limit, state) = (format_duration(limit), wait::describe_start(run, pod));
+            format!("did not start within {limit} ({state}); a longer --timeout gives it more time")
+        };
+        Unread { reason: format!("helper pod `{}` {problem}", pod.name), absence }
+    }
+}
+
 /// A helper pod that is still starting may just be slow. It only counts against the broker if
-/// Kubernetes reports a failure, or if the broker's own pod `is_overdue`.
-fn absence_like(helper: &BrokerPod, events: &[Event], is_overdue: bool) -> Option<Absence> {
-    let mut own_events = events.iter().filter(|event| event.is_about(&helper.object.metadata));
-    let has_failed = helper.obstacle().is_some() || own_events.any(Event::is_volume_failure);
-
-    let is_starting = Stage::of(&helper.object.status) == Stage::Starting;
-    let is_stuck = is_starting && (has_failed || is_overdue);
-    Absence::of_pod(helper).or(is_stuck.then_some(Absence::Blocked))
-}
-
-fn explain_no_output(helper: &str, pods: &[BrokerPod]) -> String {
-    let pod = pods.iter().find(|pod| pod.name == helper).map(|pod| &pod.object);
-    if let Some(condition) = pod.and_then(|pod| pod.status.condition("PodScheduled", "False")) {
-        return format!("helper pod `{helper}` cannot be scheduled: {}", condition.message);
-    }
-
-    // This is where the kubelet reports that the node doesn't have enough resources for the pod.
-    match pod.and_then(|pod| pod.status.message.as_ref()) {
-        Some(why) => format!("helper pod `{helper}` did not run: {why}"),
-        None if pod.is_some_and(|pod| Stage::of(&pod.status) == Stage::Starting) => {
-            format!("helper pod `{helper}` did not start in time; try again in a few minutes")
-        }
-        None => format!("helper pod `{helper}` produced no output"),
-    }
-}
-
-fn fetch_pods(context: &Context, target: &Target, helpers: &[String]) -> Result<Vec<BrokerPod>> {
-    let names: Vec<String> =
-        helpers.iter().map(|helper| Kind::Pod.named(helper).to_string()).collect();
-    let pods = context.tools.read(&kubectl::get(target, &names)).require()?;
-    pods.iter().map(|pod| Ok(BrokerPod::read(pod, helper_pod::CONTAINER)?)).collect()
+/// Kubernetes still reports a failure when the volume has had time to detach.
+fn absence_after(waited: Duration, warnings: &[Event]) -> Option<Absence> {
+    let has_failed = waited >= DETACH_LIMIT && warnings.iter().any(Event::is_volume_failure);
+    has_failed.then_some(Absence::Blocked)
 }
 
 /// Deletes helper pods. If that fails, prints a warning with the command that deletes them.
@@ -411,22 +410,14 @@ mod tests {
 
     #[test]
     fn a_slow_volume_is_no_reason_to_give_up_on_its_broker() {
-        let pending = json!({"metadata": {"name": "reader-1"}, "status": {"phase": "Pending"}});
-        let helper = BrokerPod::read(&pending, helper_pod::CONTAINER).unwrap();
-        let after_event = |pod: &str, message: &str| {
-            let event = json!({
-                "involvedObject": {"name": pod},
-                "reason": "FailedAttachVolume",
-                "message": message,
-            });
-            absence_like(&helper, &[serde_json::from_value(event).unwrap()], false)
+        let after = |minutes: u64, message: &str| {
+            let event = json!({"reason": "FailedAttachVolume", "message": message});
+            let events = [serde_json::from_value(event).unwrap()];
+            absence_after(Duration::from_secs(60 * minutes), &events)
         };
 
-        assert_eq!(absence_like(&helper, &[], false), None);
-        assert_eq!(after_event("reader-1", "Multi-Attach error for volume"), None);
-        assert_eq!(after_event("reader-2", "AttachVolume.Attach failed"), None);
-
-        assert_eq!(after_event("reader-1", "AttachVolume.Attach failed"), Some(Absence::Blocked));
-        assert_eq!(absence_like(&helper, &[], true), Some(Absence::Blocked));
+        assert_eq!(after(60, "Multi-Attach error for volume"), None);
+        assert_eq!(after(5, "AttachVolume.Attach failed"), None);
+        assert_eq!(after(10, "AttachVolume.Attach failed"), Some(Absence::Blocked));
     }
 }

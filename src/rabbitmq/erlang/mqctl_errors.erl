@@ -77,15 +77,31 @@ cause(Reason, Stack) ->
     end.
 
 
-%% Returns the message passed to `fail`, or the first atom that is more specific than "something
-%% failed".
+%% Returns the message passed to `fail`, or the atoms in the reason, which name errors, brokers and
+%% tables. Everything else may be a password or a message.
 -spec cause(term()) -> binary().
 cause({mqctl_failure, Message}) -> Message;
 cause({Wrapper,
        Inner}) when Wrapper =:= error; Wrapper =:= 'EXIT'; Wrapper =:= badmatch -> cause(Inner);
-cause(Tuple) when tuple_size(Tuple) > 0 -> cause(element(1, Tuple));
-cause(Atom) when is_atom(Atom) -> atom_to_binary(Atom, utf8);
-cause(_Other) -> <<"unknown reason">>.
+cause({exception, Reason, _RemoteStack}) -> cause(Reason);
+cause(Reason) ->
+    case [ atom_to_binary(Atom, utf8) || Atom <- lists:sublist(atoms(Reason), 12) ] of
+        [] -> <<"unknown reason">>;
+        [Only] -> Only;
+        [First | Details] -> iolist_to_binary([First, " (", lists:join(", ", Details), ")"])
+    end.
+
+
+%% Other lists are text, arguments or stack traces.
+atoms({Wrapper, Inner}) when Wrapper =:= error; Wrapper =:= badmatch -> atoms(Inner);
+atoms(Atom) when is_atom(Atom) -> [Atom];
+atoms(Tuple) when is_tuple(Tuple) -> lists:append([ atoms(Term) || Term <- tuple_to_list(Tuple) ]);
+atoms(List) when length(List) > 0 ->
+    case lists:all(fun erlang:is_atom/1, List) of
+        true -> List;
+        false -> []
+    end;
+atoms(_Other) -> [].
 
 
 %% Like `catch`, except for an incompatibility.

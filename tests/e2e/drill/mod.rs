@@ -14,6 +14,7 @@
 pub(crate) mod advice;
 mod applications;
 pub(crate) mod backup;
+mod changed_by_hand;
 mod drain;
 mod every_series;
 mod faults;
@@ -22,8 +23,10 @@ mod lost_nodes;
 mod partitions;
 mod release;
 mod remedies;
+mod slow_nodes;
 pub(crate) mod soak;
 mod start_order;
+mod survivors;
 mod symptoms;
 mod unmanaged;
 
@@ -51,10 +54,13 @@ pub(crate) fn tests() -> Vec<Test> {
     let mut tests = applications::tests();
     tests.extend(start_order::tests());
     tests.extend(lost_nodes::tests());
+    tests.extend(changed_by_hand::tests());
     tests.extend(partitions::tests());
     tests.extend(every_series::tests());
     tests.extend(unmanaged::tests());
     tests.push(drain::test());
+    tests.push(survivors::test());
+    tests.push(slow_nodes::test());
     for (_, rows) in by_setup {
         let idle = Idle::default();
         tests.extend(rows.into_iter().map(|fault| test(fault, Arc::clone(&idle))));

@@ -73,7 +73,8 @@ pub(super) fn killed_after_each_step(release: &mut Release) {
 /// Returns each step's completion message, from lines such as ` 12.3s Forgot mq-2`. Other lines
 /// in that format show a pod's state or a detail within a step.
 fn ended_steps(stderr: &str) -> impl Iterator<Item = String> {
-    const DETAILS: [&str; 4] = ["Succeeded after", "API server", " queue, ", " queues, "];
+    const DETAILS: [&str; 5] =
+        ["Succeeded after", " for up to ", "API server", " queue, ", " queues, "];
 
     stderr.lines().filter_map(|line| {
         let (time, text) = line.trim_start().split_once(' ')?;

@@ -49,7 +49,7 @@ fn helper_pod_mounts_its_volume_read_only() {
         "name": "prodmq-mqctl-reader-1"
       },
       "spec": {
-        "activeDeadlineSeconds": 120,
+        "activeDeadlineSeconds": 720,
         "automountServiceAccountToken": false,
         "containers": [
           {
@@ -266,7 +266,7 @@ fn removes_helper_pods_after_an_interruption() {
     let world = first_broker_waiting();
     // They print nothing and never exit, so mqctl is still waiting when the signal arrives.
     world.respond("kubectl * logs *reader*", 0, "", "");
-    world.respond("*get*json pod/prodmq-mqctl-reader-*", 0, "{\"items\":[]}", "");
+    world.object("helper-status.2", &json!({"phase": "Pending"}));
     let mut child = world
         .command(&COLLECT_EVIDENCE)
         .stdout(Stdio::null())

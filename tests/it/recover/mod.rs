@@ -1,5 +1,6 @@
 //! `mqctl recover` lists the strategies, runs one, and removes its temporary settings.
 
+mod changed_by_hand;
 mod chart_secret;
 mod crash_loops;
 mod damaged_files;
@@ -14,6 +15,7 @@ mod helper_pod_admission;
 mod helper_pod_consent;
 mod helper_pods;
 mod missing_pods;
+mod older_image;
 mod output;
 mod paused_rollout;
 mod permissions;
@@ -27,7 +29,9 @@ mod sidecars;
 mod stale_start;
 mod stop_order;
 mod strategies;
+mod survivors;
 mod together;
+mod waits;
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -233,7 +237,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/managed-by": "mqctl", "mqctl/release": "prodmq" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=false' pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
-    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_members:forget {"broker":"rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local"}
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_members:forget_lost {"broker":"rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local"}
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/managed-by": "mqctl", "mqctl/release": "prodmq" }, "name": "prodmq-hold" } }
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET delete --ignore-not-found '--wait=false' configmap/prodmq-hold

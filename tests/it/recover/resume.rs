@@ -213,6 +213,7 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
        0.0s Held back prodmq-0, prodmq-1
        0.0s prodmq-2 waiting for tables from peers (retries left: 9)
        0.0s Checked the evidence again
+       0.0s Retrying for up to 10m: `kubectl exec`: unable to upgrade connection: container not found ("rabbitmq")
        0.0s Succeeded after 3 attempts
        0.0s Wrote force_load in prodmq-2 and restarted its container
        0.0s prodmq-2 ready

@@ -89,9 +89,8 @@ fn start(target: &Target, pod: &str, hosts: &str) -> Op {
 
 fn await_leaders(run: &Execution<'_>, manifest: &Manifest, size: usize) -> Result<()> {
     let target = &run.plan.target;
-    let mut answer = Ok(());
 
-    wait::poll(run, run.plan.timeout, || {
+    let answer = wait::until_clear(run, run.plan.timeout, || {
         if let Some(ended) = fetch_pods(run)?.iter().find(|pod| Stage::of(&pod.status).has_ended())
         {
             let name = &ended.metadata.name;
@@ -101,8 +100,7 @@ fn await_leaders(run: &Execution<'_>, manifest: &Manifest, size: usize) -> Resul
         }
 
         let call = backup::await_leaders(size);
-        answer = call.ask(&run.context.tools, target, &manifest.newest().pod)?.map(drop);
-        Ok(Some(answer.is_ok()))
+        Ok(call.ask(&run.context.tools, target, &manifest.newest().pod)?.map(drop))
     })?;
     answer.map_err(|reason| timed_out(reason).into())
 }

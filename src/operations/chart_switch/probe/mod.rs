@@ -229,11 +229,11 @@ fn wait_for_verdict(
                 continue;
             };
             let helper = BrokerPod::read(object, helper_pod::CONTAINER)?;
-            wait::show_helper(run, &helper);
+            let state = wait::show_helper(run, &helper);
 
             match judge(&helper, &broker.name, must_start) {
                 ProbeOutcome::Passed => {}
-                ProbeOutcome::Pending => pending = Some(helper),
+                ProbeOutcome::Pending => pending = Some((name, state)),
                 ProbeOutcome::Unknown(reason) => {
                     unknown = Some(format!("the helper pod `{name}` did not run: {reason}"));
                 }
@@ -248,7 +248,7 @@ fn wait_for_verdict(
 
     match (obstacle, unknown, pending) {
         (None, Some(message), _) => Err(Failure::new(ErrorKind::Failed, message).into()),
-        (None, None, Some(BrokerPod { name, state, .. })) => {
+        (None, None, Some((name, state))) => {
             let limit = format_duration(run.plan.timeout);
             let message = format!("the helper pod `{name}` did not run within {limit}: {state}");
             Err(timed_out(message).into())

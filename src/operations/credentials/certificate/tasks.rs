@@ -160,8 +160,13 @@ impl Task for VerifyTlsLogin {
         let mut login = self.log_in_to_all(run)?;
         if matches!(login, TlsLogin::Failed(_)) {
             run.run(secret_mounts::refresh(target).command())?;
-            let waited = wait::poll(run, run.plan.short_timeout(RELOAD_LIMIT), || {
+            let limit = run.plan.short_timeout(RELOAD_LIMIT);
+            let mut obstacles = wait::Obstacles::new(limit);
+            let waited = wait::poll(run, limit, || {
                 login = self.log_in_to_all(run)?;
+                if let TlsLogin::Failed(reason) = &login {
+                    obstacles.show(run, reason);
+                }
                 Ok(Some(!matches!(login, TlsLogin::Failed(_))))
             });
             run.run(secret_mounts::untouch_pods(target).command())?;

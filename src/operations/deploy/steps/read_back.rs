@@ -141,16 +141,19 @@ fn wait_for_objects(run: &Execution<'_>, release: &Release) -> Result<ClusterSta
     let mut wanted = vec![Kind::StatefulSet.named(&names.stateful_set).to_string()];
     wanted.extend(services.map(|name| Kind::Service.named(name).to_string()));
     wanted.extend(names.pods.iter().map(|name| Kind::Pod.named(name).to_string()));
-    wanted.extend(
-        names.claims.iter().map(|name| Kind::PersistentVolumeClaim.named(name).to_string()),
-    );
+
+    // A given-up broker's volume may not grow until it's mounted again.
+    let claims = names.claims.iter().filter(|claim| !release.target.is_given_up_claim(claim));
+    wanted.extend(claims.map(|name| Kind::PersistentVolumeClaim.named(name).to_string()));
     let get = kubectl::get(&release.target, &wanted);
 
     let mut last_state = None;
     let mut last_pending = None;
     wait::poll(run, run.plan.timeout, || {
         let Some(objects) = wait::fetch_objects(run, &get)? else { return Ok(None) };
-        let state = ClusterState::from_objects(&objects, names)?;
+        let mut state = ClusterState::from_objects(&objects, names)?;
+        state.leave_out(&release.target.given_up);
+
         // An empty response would show no differences, and pass for a match.
         if state.stateful_set.is_none() {
             return Ok(Some(false));
@@ -183,9 +186,8 @@ fn ask_brokers(run: &Execution<'_>, release: &Release) -> Result<Vec<BrokerStatu
 
     let call = query(release).call(&profile.credentials.username, &no_secrets);
 
-    let mut statuses = Err(String::new());
-    wait::poll(run, run.plan.short_timeout(RESPONSE_TIMEOUT), || {
-        statuses = call
+    let statuses = wait::until_clear(run, run.plan.short_timeout(RESPONSE_TIMEOUT), || {
+        let statuses = call
             .ask_each(&run.context.tools, target, &names.pods, &no_secrets)?
             .into_iter()
             .map(|(pod, answer)| match answer {
@@ -194,7 +196,7 @@ fn ask_brokers(run: &Execution<'_>, release: &Release) -> Result<Vec<BrokerStatu
                 Err(reason) => Err(format!("could not query `{pod}`: {reason}")),
             })
             .collect();
-        Ok(Some(statuses.is_ok()))
+        Ok(statuses)
     })?;
 
     statuses.map_err(|reason| timed_out(reason).into())

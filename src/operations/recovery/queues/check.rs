@@ -60,17 +60,21 @@ pub(crate) fn wait_for_queue_leaders(first_pod: String) -> Action {
         let list_queues = queues::list_with_counts(&run.plan.target, pod);
         let mut down: Vec<String> = Vec::new();
         let mut overview = QueueOverview::default();
-        let has_leaders = wait::poll(run, run.plan.short_timeout(LIMIT), || {
+        let elections = wait::until_clear(run, run.plan.short_timeout(LIMIT), || {
             let reply = run.run(&list_queues)?;
-            let Ok(answer) = queues::read(&reply) else { return Ok(Some(false)) };
+            let answer = match queues::read(&reply) {
+                Ok(answer) => answer,
+                Err(why) => return Ok(Err(format!("could not list the queues on `{pod}`: {why}"))),
+            };
             down = answer.queues.iter().filter(needs_absent).map(Queue::title).collect();
             overview = answer.into();
             overview.leaderless.retain(|queue| !down.contains(queue));
-            Ok(Some(overview.leaderless.is_empty()))
+            Ok(require_leaders(&overview))
         })?;
-        if !has_leaders {
-            return Err(leaderless_error(pod, &overview).into());
-        }
+        elections.map_err(|reason| {
+            Failure::new(ErrorKind::Failed, reason)
+                .hint("run the same command again to repair the queues that are still down")
+        })?;
 
         // Reading from a pod whose node is gone would hang.
         let mut present = run.plan.names.pods.clone();
@@ -120,15 +124,12 @@ fn discarded_at_startup(
     losses.iter().map(|loss| loss.found.cause()).collect()
 }
 
-fn leaderless_error(pod: &str, overview: &QueueOverview) -> Failure {
+fn require_leaders(overview: &QueueOverview) -> Result<(), String> {
     let leaderless = &overview.leaderless;
-    let message = if leaderless.is_empty() {
-        format!("could not list the queues on `{pod}`")
-    } else {
-        format!("{} without a leader: {}", count(leaderless.len(), "queue"), quoted(leaderless))
-    };
-    Failure::new(ErrorKind::Failed, message)
-        .hint("run the same command again to repair the queues that are still down")
+    if leaderless.is_empty() {
+        return Ok(());
+    }
+    Err(format!("{} without a leader: {}", count(leaderless.len(), "queue"), quoted(leaderless)))
 }
 
 /// The queues and messages before and after a recovery. `before` is only known if a broker was

@@ -52,15 +52,19 @@ impl Task for RestoreMembers {
         let Plan { target, names, timeout, .. } = run.plan;
         let query = HealthQuery { expected: &self.expected, target, names, secrets: run.secrets };
 
-        wait::poll(run, (2 * LIMIT).min(*timeout), || {
+        wait::until_clear(run, (2 * LIMIT).min(*timeout), || {
             let health = query.fetch(&run.context.tools)?;
             let reply = run.run(&queues::list(target, &target.first_pod()))?;
-            let Ok(mut cluster) = queues::read(&reply) else { return Ok(Some(false)) };
+            let mut cluster = match queues::read(&reply) {
+                Ok(cluster) => cluster,
+                Err(reason) => return Ok(Err(reason)),
+            };
 
             let call = membership::sizes_to_restore();
             let reply = run.run(&call.on(target, &target.first_pod()))?;
-            let Ok(sizes) = call.read(&reply).map(BTreeMap::from_iter) else {
-                return Ok(Some(false));
+            let sizes = match call.read(&reply) {
+                Ok(sizes) => BTreeMap::from_iter(sizes),
+                Err(reason) => return Ok(Err(reason)),
             };
             for queue in &mut cluster.queues {
                 queue.size = sizes.get(&queue.names()).copied().unwrap_or(queue.size);
@@ -69,13 +73,20 @@ impl Task for RestoreMembers {
             // The user has not agreed to any loss here.
             let mut repairs = self.check.repairs(&cluster, &health);
             repairs.retain(|_, subjects| subjects.losses.is_empty());
+            if repairs.is_empty() {
+                return Ok(Ok(()));
+            }
+
+            let mut obstacle = "some queues still lack members".to_owned();
             for ((repair, broker), subjects) in &repairs {
                 let RepairQueues { call, pod, .. } =
                     subjects.task(*repair, broker, target, *timeout);
-                run.run(&call.on(target, &pod))?;
+                if let Err(reason) = call.read(&run.run(&call.on(target, &pod))?) {
+                    obstacle = reason;
+                }
             }
-            Ok(Some(repairs.is_empty()))
-        })?;
-        Ok(())
+            Ok(Err(obstacle))
+        })
+        .map(drop)
     }
 }

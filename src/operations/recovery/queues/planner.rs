@@ -145,10 +145,17 @@ fn verify_repairs(check: QueueCheck) -> Action {
         let list_queues = queues::list(&run.plan.target, &pods[0]);
 
         let mut answer = Err(String::new());
-        wait::poll(run, run.plan.short_timeout(LIMIT), || {
+        let limit = run.plan.short_timeout(LIMIT);
+        let mut obstacles = wait::Obstacles::new(limit);
+        wait::poll(run, limit, || {
             let reply = run.run(&list_queues)?;
             answer = queues::read(&reply).and_then(|cluster| cluster.require_responses_from(pods));
-            Ok(Some(answer.as_ref().is_ok_and(|cluster| !check.has_repairs(cluster))))
+            match &answer {
+                Ok(cluster) if !check.has_repairs(cluster) => return Ok(Some(true)),
+                Ok(_) => obstacles.show(run, "some queues haven't recovered yet"),
+                Err(reason) => obstacles.show(run, reason),
+            }
+            Ok(Some(false))
         })?;
         let cluster = answer.map_err(unknown_state)?;
 
