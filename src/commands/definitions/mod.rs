@@ -279,7 +279,7 @@ fn sync(args: &SyncArgs, context: &Context) -> Result<ExitCode> {
         result => return result,
     };
     let live = lease::observe_when_free(context, &StateQuery::new(&release, &IMPORT_PERMISSIONS))?;
-    let Some(left) = unfinished::fetch(context, &live)? else { return Err(error) };
+    let Ok(Some(left)) = unfinished::fetch(context, &live)? else { return Err(error) };
 
     let plan = Plan {
         summary: "Finish recreating queues, then apply the file in a second plan".to_owned(),

@@ -57,6 +57,11 @@ impl Recreate {
         Self { is_resumed: true, ..self }
     }
 
+    /// Whether it closes the virtual hosts anew if the brokers have no record of earlier work.
+    pub(super) fn can_start_over(&self) -> bool {
+        !self.requests.is_empty()
+    }
+
     /// Waits up to `patience` for a broker that is down.
     fn reach(&self, run: &Execution<'_>, goal: Goal, patience: Duration) -> Result<Progress> {
         let mut setbacks = Setbacks::default();

@@ -7,25 +7,27 @@ use super::task::Recreate;
 use crate::context::Context;
 use crate::engine::{Danger, Loss, Step, Verb};
 use crate::live::Live;
+use crate::rabbitmq::broker::Answer;
 use crate::rabbitmq::recreation::{self, Goal, Request, Unfinished};
 use crate::text::plurals::{count, named};
 
-/// Asks the first broker that responds. Without one, nothing could be done about it anyway.
-pub(crate) fn fetch(context: &Context, live: &Live) -> Result<Option<Unfinished>> {
+/// Asks the first broker that responds. If none does, returns why not.
+pub(crate) fn fetch(context: &Context, live: &Live) -> Result<Answer<Option<Unfinished>>> {
+    let mut reason = "no broker is running".to_owned();
     for pod in live.running() {
-        if let Ok(inspection) = recreation::inspect(&[]).ask(&context.tools, live.target(), pod)? {
-            return Ok(inspection.unfinished);
+        match recreation::inspect(&[]).ask(&context.tools, live.target(), pod)? {
+            Ok(inspection) => return Ok(Ok(inspection.unfinished)),
+            Err(failure) => reason = failure,
         }
     }
-    Ok(None)
+    Ok(Err(reason))
 }
 
 /// `requests` are carried out instead if a watchdog has ended the recreation in the meantime.
 pub(crate) fn finish(live: &Live, unfinished: &Unfinished, requests: Vec<Request>) -> Step {
     let object = format!("recreating {}", count(unfinished.queues.len(), "queue"));
     let step = Step::changes(Verb::FINISH, object, "an earlier run was interrupted");
-    let task = Recreate::new(live, unfinished.origin, requests, Goal::New);
-    with_task(step, unfinished, task)
+    with_task(step, unfinished, Recreate::new(live, unfinished.origin, requests, Goal::New))
 }
 
 pub(crate) fn reverse(live: &Live, unfinished: &Unfinished) -> Step {
@@ -37,13 +39,14 @@ pub(crate) fn reverse(live: &Live, unfinished: &Unfinished) -> Step {
 fn with_task(step: Step, unfinished: &Unfinished, task: Recreate) -> Step {
     let names: Vec<String> = unfinished.queues.iter().map(ToString::to_string).collect();
     let vhosts = vhosts_of(&unfinished.queues);
+    let may_disconnect = !unfinished.keeps_clients_out || task.can_start_over();
 
     // The holding queues are only deleted once they're empty.
     let mut step = step
         .notes([named(&names)])
         .loses(unfinished.holding_queues.iter().cloned().map(Loss::Queue))
         .action(task.resuming());
-    if unfinished.keeps_clients_out {
+    if !may_disconnect {
         return step.effects([format!("Clients can connect to {vhosts} again afterward")]);
     }
 

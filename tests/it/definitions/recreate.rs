@@ -163,6 +163,15 @@ fn abandon_reverses_an_interrupted_recreation() {
 }
 
 #[test]
+fn abandon_does_not_take_silent_brokers_for_idle_ones() {
+    let world = wanting_quorum();
+    world.refuse("*mqctl_recreation_check:inspect", "timeout");
+
+    let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(69);
+    assert!(run.stderr.contains("could not check whether queues are being recreated"), "{run}");
+}
+
+#[test]
 fn prune_keeps_holding_queues_and_lifted_delivery_limits() {
     let limit = json!({
         "vhost": "/", "component": "operator_policy", "name": "mqctl-delivery-limit-1",
