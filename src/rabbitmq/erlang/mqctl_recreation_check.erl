@@ -46,20 +46,23 @@ entries(Requests) ->
                        Bytes = fun(Key) -> mqctl_text:to_bytes(map_get(Key, Queue)) end,
                        rabbit_misc:r(Bytes(<<"vhost">>), queue, Bytes(<<"name">>))
                end,
-    [ #{
-        name => Name,
-        old => Old,
-        new => New,
-        holding => mqctl_shapes:of_holding_queue(Queue, map_get(broker, New)),
-        bindings => [],
-        messages => null
-       }
-      || Request <- Requests,
-         Name <- [Resource(map_get(<<"queue">>, Request))],
-         {ok, Queue} <- [maps:find(Name, ByName)],
-         Old <- [mqctl_shapes:of_queue(Queue)],
-         New <- [mqctl_shapes:requested(Old, map_get(<<"change">>, Request))],
-         not mqctl_shapes:fits(Queue, New) ].
+    Entries = [ #{
+                  name => Name,
+                  old => Old,
+                  new => New,
+                  holding => mqctl_shapes:of_holding_queue(Queue, map_get(broker, New)),
+                  bindings => [],
+                  messages => null
+                 }
+                || Request <- Requests,
+                   Name <- [Resource(map_get(<<"queue">>, Request))],
+                   {ok, Queue} <- [maps:find(Name, ByName)],
+                   Old <- [mqctl_shapes:of_queue(Queue)],
+                   New <- [mqctl_shapes:requested(Old, map_get(<<"change">>, Request))] ],
+
+    Wanted = [ {map_get(name, Entry), map_get(new, Entry)} || Entry <- Entries ],
+    Misfits = maps:from_list([ {Name, true} || Name <- mqctl_shapes:misfits(Wanted, Queues) ]),
+    [ Entry || Entry <- Entries, is_map_key(map_get(name, Entry), Misfits) ].
 
 
 describe(#{name := Name, old := Old, new := New} = Entry) ->

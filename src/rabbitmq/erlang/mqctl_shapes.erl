@@ -1,7 +1,7 @@
 %% A queue's shape is all that it's declared with, and what RabbitMQ can't change afterward.
 -module(mqctl_shapes).
 
--export([of_queue/1, requested/2, of_holding_queue/2, fits/2, misfits/2]).
+-export([of_queue/1, requested/2, of_holding_queue/2, misfits/2]).
 -export([preview/2, declare/2, try_out/2]).
 
 %% Only a classic queue depends on its `broker`.
@@ -80,20 +80,7 @@ of_holding_queue(Queue, Broker) ->
      }.
 
 
--spec fits(queue(), shape()) -> boolean().
-fits(Queue, Shape) ->
-    essentials(of_queue(Queue)) =:= essentials(Shape).
-
-
-essentials(Shape) ->
-    Shape#{
-      arguments := without_type(map_get(arguments, Shape)),
-      broker := map_get(type, Shape) =:= classic andalso home(Shape)
-     }.
-
-
 %% The names of the queues that are missing, or that weren't declared with exactly these shapes.
-%% For many queues, this is much faster than `fits`.
 -spec misfits([{name(), shape()}], [queue()]) -> [name()].
 misfits(Wanted, Queues) ->
     Column = fun(Function) -> lists:map(fun amqqueue:Function/1, Queues) end,
