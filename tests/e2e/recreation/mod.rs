@@ -5,9 +5,11 @@ mod kills;
 mod ledger;
 mod queues;
 mod refusals;
+mod stored_record;
 
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [journey::tests(), refusals::tests(), kills::tests()].into_iter().flatten().collect()
+    let topics = [journey::tests(), refusals::tests(), kills::tests(), stored_record::tests()];
+    topics.into_iter().flatten().collect()
 }

@@ -185,6 +185,23 @@ fn plans_again_in_a_pipeline() {
 }
 
 #[test]
+fn notices_a_change_while_counting_the_messages_takes_long() {
+    const COUNT: &str = "*mqctl_contents:read";
+    let world = World::installed();
+    world.write("hold", COUNT);
+
+    let run = std::thread::scope(|scope| {
+        let stop = scope.spawn(|| world.run(&["stop", "prodmq", "--yes"]));
+        world.wait_for_call(COUNT);
+        std::thread::sleep(std::time::Duration::from_secs(3));
+        list_revisions(&world, 2..3);
+        std::fs::remove_file(world.path("hold")).unwrap();
+        stop.join().unwrap()
+    });
+    assert!(run.stderr.contains(CHANGED), "{run}");
+}
+
+#[test]
 fn gives_up_on_a_release_that_keeps_changing() {
     let world = World::installed();
     list_revisions(&world, 1..11);
