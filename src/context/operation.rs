@@ -94,6 +94,11 @@ impl OperationKind {
         )
     }
 
+    /// Whether the operation can leave given-up brokers out, and keep them held back and fenced off.
+    pub(crate) fn works_on_survivors(&self) -> bool {
+        self.deploys() || matches!(self, Self::Restart | Self::Start | Self::RotatePassword)
+    }
+
     /// Whether the operation leaves the brokers down and their data in place.
     pub(crate) fn shuts_down(&self) -> bool {
         matches!(self, Self::Stop | Self::Delete)

@@ -10,12 +10,14 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
+use crate::kube::objects::placement::Placement;
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
 use crate::live::preview::admission::{self, Verdict};
 use crate::live::refusals::refusal;
 use crate::live::rendered::RenderedRelease;
-use crate::live::state::ClusterState;
+use crate::live::rescheduling::ScheduledPod;
+use crate::live::state::{BrokerSet, ClusterState, PodState};
 use crate::system::parallel;
 use crate::text::mqctl;
 use crate::text::printable::one_line;
@@ -23,12 +25,13 @@ use crate::text::printable::one_line;
 const NO_WAY_BACK: &str = "the API server would deny the current pods";
 
 /// A plan removes the pod of a working broker, for another one to take its place.
-#[derive(Clone, Copy)]
 pub(super) struct Replacement {
     /// The position of the first step that does so.
-    step: usize,
+    pub(super) step: usize,
+    /// The pods of all such brokers.
+    pub(super) pods: Vec<ScheduledPod>,
     /// Another broker is already down, and a precaution must not block its repair.
-    may_be_repair: bool,
+    pub(super) may_be_repair: bool,
 }
 
 impl Replacement {
@@ -54,13 +57,16 @@ impl Replacement {
         let found = context.tools.read(&kubectl::get(target, &subjects)).require()?;
         let state = ClusterState::from_objects(&found, names)?;
 
-        let may_be_repair = state.stateful_set.as_ref().is_none_or(|set| set.ready < set.replicas);
-        Ok(state.ready().filter_map(step_for).min().map(|step| Self { step, may_be_repair }))
+        let is_short =
+            |set: &BrokerSet| set.ready as usize + target.given_up.len() < set.replicas as usize;
+        let may_be_repair = state.stateful_set.as_ref().is_none_or(is_short);
+        let step = state.ready().filter_map(step_for).min();
+        Ok(step.map(|step| Self { step, pods: ready_pods(&state), may_be_repair }))
     }
 
     /// # Errors
     /// The new pods would be denied (exit code 78).
-    pub(super) fn declare(self, plan: &mut Plan, verdict: Verdict) -> Result<()> {
+    pub(super) fn declare(&self, plan: &mut Plan, verdict: Verdict) -> Result<()> {
         let (warning, reason) = match verdict {
             Verdict::Admitted => return Ok(()),
             Verdict::Unchecked(reason) => {
@@ -85,7 +91,7 @@ impl Replacement {
     }
 
     /// An automatic rollback would trade a broker that serves badly for one that can't start.
-    fn close_way_back(self, plan: &mut Plan) {
+    fn close_way_back(&self, plan: &mut Plan) {
         plan.rollback_obstacle = Some(NO_WAY_BACK);
         for (_, text) in
             plan.notes.explanations.iter_mut().filter(|(label, _)| *label == "Rollback")
@@ -111,6 +117,19 @@ pub(super) fn try_pods(
         Err(reason) => Verdict::Unchecked(reason.clone()),
     });
     verdicts.into_iter().max().unwrap_or_else(|| judge(None))
+}
+
+fn ready_pods(state: &ClusterState) -> Vec<ScheduledPod> {
+    let ready = state.pods.iter().filter(|pod| pod.state == PodState::Ready);
+    let mut pods: Vec<ScheduledPod> = ready.filter_map(ScheduledPod::of).collect();
+
+    // During a paused rollout, the template is newer than the pods.
+    if let Some(set) = &state.stateful_set {
+        for pod in &mut pods {
+            pod.placements.extend(Placement::in_workload(&set.manifest));
+        }
+    }
+    pods
 }
 
 /// Each pod that the plan replaces, with the position of the step.

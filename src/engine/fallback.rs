@@ -136,7 +136,8 @@ fn roll_back(run: &mut Execution<'_>, fallback: &dyn Fallback, failure: &mut Fai
     run.report.is_rolled_back = true;
     failure.kind = ErrorKind::BrokerFailed;
     failure.hints.extend(own_hint);
-    "mqctl rolled the change back, and all brokers are ready again".to_owned()
+    let brokers = if run.plan.target.has_given_up() { "the survivors" } else { "all brokers" };
+    format!("mqctl rolled the change back, and {brokers} are ready again")
 }
 
 fn pass_on_interruption(cause: &Error, failure: &mut Failure) {

@@ -98,7 +98,7 @@ struct Course {
 impl Course {
     fn of(plan: &Plan) -> Self {
         let mut course = Self::default();
-        let mut holds_brokers = false;
+        let mut holds_brokers = plan.target.has_given_up();
 
         for action in plan.steps.iter().flat_map(|step| &step.actions) {
             for op in action.ops(&plan.target, &plan.names) {

@@ -225,6 +225,15 @@ impl ExecutionReport {
 
 /// The first line after a plan that leaves all brokers running.
 pub(crate) fn ready_line(target: &Target) -> Text {
+    if target.has_given_up() {
+        let absent = target.given_up.join(", ");
+        return Text::all_clear(text![
+            &target.release,
+            " is ready, but still without ",
+            absent,
+            "."
+        ]);
+    }
     Text::all_clear(text![&target.release, " is ready."])
 }
 

@@ -48,6 +48,10 @@ pub struct Target {
     pub has_operator: bool,
     #[serde(skip)]
     pub origin: Origin,
+    /// The pods that this run leaves out, because they're given up and held back. Empty for a run
+    /// that may replace them.
+    #[serde(skip)]
+    pub given_up: Vec<String>,
 }
 
 /// How mqctl learned about a release.
@@ -123,7 +127,16 @@ impl Target {
     }
 
     pub(crate) fn first_pod(&self) -> String {
-        format!("{}-0", self.stateful_set)
+        let mut pods = (0..=self.given_up.len()).map(|it| format!("{}-{it}", self.stateful_set));
+        pods.find(|pod| !self.given_up.contains(pod)).unwrap_or_default()
+    }
+
+    pub(crate) fn has_given_up(&self) -> bool {
+        !self.given_up.is_empty()
+    }
+
+    pub(crate) fn is_given_up_claim(&self, claim: &str) -> bool {
+        self.given_up.iter().any(|pod| claim.ends_with(pod))
     }
 
     /// Returns the label selector for all of the chart's objects.

@@ -75,6 +75,14 @@ impl Live {
         self.sized.profile.replicas
     }
 
+    /// Narrows the release to its survivors, so that no plan waits for a given-up broker, queries it
+    /// or deletes its pod.
+    pub(crate) fn leave_out_given_up(&mut self) {
+        let given_up = self.journal.given_up.clone();
+        self.state.leave_out(&given_up);
+        self.sized = self.sized.clone().leaving_out(&given_up);
+    }
+
     /// Whether all brokers are ready, on a finished revision of a chart that isn't mqctl's.
     pub(crate) fn runs_other_chart_intact(&self) -> bool {
         let Some((set, release)) = self.stateful_set.as_ref().zip(self.release.get()) else {
@@ -172,12 +180,13 @@ impl ClusterState {
 
     /// The number of brokers the release has when it's running.
     fn size(&self, profile: &Profile) -> u32 {
-        // A recovery changes `replicas` to hold brokers back.
+        // A recovery lowers `replicas` to hold brokers back. A broker that was added since counts.
         let recovery = self.journal.recovery.as_ref();
         if let Some(size) =
             recovery.and_then(|recovery| plausible(recovery.stateful_set.replicas()?))
         {
-            return size;
+            let live = self.stateful_set.as_ref().and_then(|set| plausible(set.replicas));
+            return size.max(live.unwrap_or(0));
         }
 
         let before_shutdown = self.journal.size_before_shutdown;

@@ -139,7 +139,7 @@ fn changed_pods<'a>(live: &'a Live, good: &LastGood) -> Vec<&'a BrokerPod> {
 /// The old revision no longer fits the brokers or their data. The message gives only the reason.
 pub(crate) fn require_safe(live: &Live, good: &LastGood) -> Result<()> {
     let replicas = live.stateful_set.as_ref().map(|set| set.replicas as usize);
-    ensure!(replicas == Some(good.pod_uids.len()), OTHER_SIZE);
+    ensure!(replicas == Some(good.pod_uids.len() + live.target().given_up.len()), OTHER_SIZE);
 
     // Even a pod that can't pull the new image may have had a predecessor that ran it.
     let is_same_series =
@@ -173,7 +173,7 @@ fn require_quorum(live: &Live, changed: &[&BrokerPod]) -> Result<()> {
         .collect();
 
     if let Some(first) = down.first()
-        && 2 * (down.len() + 1) >= live.size() as usize
+        && 2 * (down.len() + 1) >= live.names().pods.len()
     {
         bail!(
             "`{}` isn't ready, so restarting `{}` would cost the quorum",

@@ -38,7 +38,22 @@ impl Release {
         if target.namespace != profile.namespace.as_str() {
             profile.other_namespace = Some(target.namespace.clone());
         }
-        Self { names: profile.names(), profile, target }
+
+        let mut names = profile.names();
+        names.pods.retain(|pod| !target.given_up.contains(pod));
+        Self { profile, target, names }
+    }
+
+    /// The release without these brokers. Its profile still counts them, and it keeps their claims.
+    pub(crate) fn leaving_out(mut self, given_up: &[String]) -> Self {
+        self.names.pods.retain(|pod| !given_up.contains(pod));
+        self.target.given_up = given_up.to_vec();
+        self
+    }
+
+    /// The number of brokers, except for those that are left out.
+    pub(crate) fn members(&self) -> u32 {
+        u32::try_from(self.names.pods.len()).unwrap_or(u32::MAX)
     }
 
     /// Returns the Helm release name, which may differ from the profile name.
@@ -66,6 +81,7 @@ impl Profile {
             label: self.release_label(),
             broker_selector: self.pod_selector(),
             has_operator: self.uses_operator(),
+            given_up: Vec::new(),
             origin: match &self.discovered {
                 None => Origin::Profile,
                 Some(discovered) if discovered.has_helm_release => Origin::HelmRelease,

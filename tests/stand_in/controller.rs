@@ -72,9 +72,11 @@ fn pods(cluster: &Cluster) -> Vec<Object> {
 fn replace_pods(cluster: &Cluster, set: &mut Object) {
     let strategy = &set.spec["updateStrategy"];
     let partition = strategy["rollingUpdate"]["partition"].as_u64().unwrap_or(0);
-    let is_rolling = strategy["type"] != "OnDelete";
-    let [current, newest] =
-        ["currentRevision", "updateRevision"].map(|it| set.status[it].as_str().unwrap().to_owned());
+    let mut is_rolling = strategy["type"] != "OnDelete";
+    let revisions = ["currentRevision", "updateRevision"].map(|it| set.status[it].as_str());
+
+    // A StatefulSet that was created anew has no rollout.
+    let [Some(current), Some(newest)] = revisions.map(|it| it.map(str::to_owned)) else { return };
 
     let mut updated = 0;
     for (ordinal, mut pod) in pods(cluster).into_iter().enumerate().rev() {
@@ -86,6 +88,10 @@ fn replace_pods(cluster: &Cluster, set: &mut Object) {
             start(cluster, &mut pod, if is_held { &current } else { &newest });
         }
         updated += u32::from(pod.metadata.labels[REVISION] == newest);
+
+        // A rolling update never gets past a pod that is before its start gate.
+        let has_gate = pod.spec["initContainers"][0]["name"] == "start-gate";
+        is_rolling &= !has_gate || pod.status["containerStatuses"].is_array();
     }
 
     set.status["updatedReplicas"] = updated.into();

@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::engine::{Plan, PlanRun};
 use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
 use crate::helm::HelmRelease;
 use crate::live::journal::Problem;
 use crate::live::observe::permissions::{ABANDON_PERMISSIONS, LEASE_PERMISSIONS, STOP_PERMISSIONS};
@@ -18,6 +19,7 @@ use crate::operations::{backup, chart_switch, credentials, migration, recovery, 
 use crate::profile::Release;
 use crate::rabbitmq::{self, BrokerStatus};
 use crate::system::secret::SecretStore;
+use crate::text::mqctl;
 
 mod planner;
 
@@ -67,8 +69,9 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
     }
 
     // Clients may be locked out, and the queues have to be whole before any broker is touched.
-    if let Some(left) = unfinished::fetch(context, &live)? {
-        let plan = planner::restore_queues(&live, &left);
+    let recreation = unfinished::fetch(context, &live)?;
+    if let Ok(Some(left)) = &recreation {
+        let plan = planner::restore_queues(&live, left);
         if live.operation().is_none() || context.globals.dry_run {
             return context.run_plan(&plan);
         }
@@ -120,7 +123,7 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         }
         Some(OperationKind::Backup) => backup::create::abandon(context, &release)?,
         Some(OperationKind::MoveVolumes) => backup::move_volumes::settle(context, &release)?,
-        _ => return undo(context, live),
+        _ => return undo(context, live, recreation.err()),
     };
     context.run_plan(&Plan { command: "abandon", ..plan })
 }
@@ -142,8 +145,13 @@ fn replace_journal(context: &Context, live: &Live, problem: &Problem) -> Result<
     }
 }
 
-/// Abandons any operation that has no undo logic of its own.
-fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
+/// Abandons any operation that has no undo logic of its own. `silence` is why the brokers didn't say
+/// whether they are recreating queues.
+fn undo(context: &Context, mut live: Live, silence: Option<String>) -> Result<ExitCode> {
+    if live.can_operate_survivors() {
+        live.leave_out_given_up();
+    }
+
     let release = live.release().clone();
     let needed = [&ABANDON_PERMISSIONS[..], &LEASE_PERMISSIONS].concat();
     require_permissions_in(&needed, &live, &release.target)?;
@@ -153,7 +161,8 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
         helm_records::require_usable(&context.tools, &release)?;
     }
 
-    let plan = planner::undo(&live, &ask_brokers(context, &live)?)?;
+    let mut plan = planner::undo(&live, &ask_brokers(context, &live)?)?;
+    plan.warnings.extend(migration::abandon::handed_over_warning(&live));
     if plan.steps.is_empty()
         && let Some(plan) = backup::verify::abandon(context, &release)?
     {
@@ -166,6 +175,14 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
         && let Some(exit_code) = restore::abandon::run(context, &release)?
     {
         return Ok(exit_code);
+    }
+
+    // Without a ready broker, no client is kept out that could otherwise connect.
+    if let Some(reason) = silence.filter(|_| plan.steps.is_empty() && live.ready().next().is_some())
+    {
+        let message = format!("could not check whether queues are being recreated: {reason}");
+        let doctor = mqctl!["doctor", release.profile.name];
+        return Err(Failure::before_changes(ErrorKind::Unreachable, message).hint(doctor).into());
     }
 
     // Only the login test needs the password. The other steps must work even if the profile has the

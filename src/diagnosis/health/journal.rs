@@ -6,7 +6,7 @@ use crate::diagnosis::finding::{Finding, Fix};
 use crate::error::code::ErrorCode;
 use crate::live::journal::Problem;
 use crate::live::state::Unfinished;
-use crate::rabbitmq::{BrokerStatus, pod_of};
+use crate::rabbitmq::BrokerStatus;
 use crate::text::mqctl;
 
 /// Symptom: mqctl refuses every change.
@@ -30,8 +30,16 @@ pub(super) fn unusable(health: &Health<'_>) -> Option<Finding> {
 }
 
 pub(super) fn any_unfinished(health: &Health<'_>) -> Vec<Finding> {
+    let unfinished = health.state.unfinished_of(&health.expected.profile, &health.target.release);
     if !health.state.journal.given_up.is_empty() || health.state.is_hold_record_damaged {
-        return vec![given_up(health)];
+        // A later operation may have left the survivors down, which is more urgent.
+        let later = unfinished.filter(|it| it.kind != OperationKind::Recover);
+        return later.map(interrupted).into_iter().chain([given_up(health)]).collect();
+    }
+
+    // A plan that leaves them out only has to keep the fence closed.
+    if health.target.has_given_up() {
+        return Vec::from_iter(open_fence(health, &health.target.given_up));
     }
 
     // The fence outlives the record.
@@ -43,11 +51,10 @@ pub(super) fn any_unfinished(health: &Health<'_>) -> Vec<Finding> {
         return vec![Finding::error(ErrorCode::GivenUp, title).fix(fix)];
     }
 
-    let unfinished = health.state.unfinished_of(&health.expected.profile, &health.target.release);
     unfinished.map(interrupted).into_iter().collect()
 }
 
-/// Symptom: some pods never become ready, and mqctl refuses to deploy.
+/// Symptom: some pods never become ready, and mqctl refuses some changes.
 /// Cause: the user chose to continue without them.
 /// Source: the journal.
 fn given_up(health: &Health<'_>) -> Finding {
@@ -59,32 +66,42 @@ fn given_up(health: &Health<'_>) -> Finding {
     if state.is_hold_record_damaged {
         return finding.fix(Fix::operation(mqctl!["abandon", health.expected.profile]));
     }
+    if state.is_uninstalled_during_hold() {
+        let install = Fix::operation(mqctl!["install", health.expected.profile]);
+        return finding
+            .evidence("the release was uninstalled since")
+            .fix(install.note("reuses the volumes, and holds those brokers back"));
+    }
     if !state.awaits_replacements() {
         return finding
             .evidence("the recovery was interrupted, or its hold was lifted")
             .fix(recover);
     }
 
-    let is_open = |fenced: &Vec<String>| {
-        let is_fenced = |pod: &String| fenced.iter().any(|broker| pod_of(broker) == *pod);
-        !state.journal.given_up.iter().all(is_fenced)
-    };
-    let open = health.running().filter(|(_, answer)| answer.fenced.as_ref().is_some_and(is_open));
-    let open: Vec<&str> = open.map(|(pod, _)| pod).collect();
-    if !open.is_empty() {
-        let title = format!("the fence against the old brokers is open on {}", open.join(", "));
-        return Finding { title, ..finding }
-            .evidence("if they were only cut off, they can reconnect and overwrite newer messages")
-            .fix(recover.note("closes it"));
+    if let Some(finding) = open_fence(health, &state.journal.given_up) {
+        return finding;
     }
 
     let ready: Vec<&str> = state.ready().collect();
+    if ready.is_empty() {
+        return finding.fix(recover.note("starts the other brokers"));
+    }
     finding
-        .evidence_lines(
-            (!ready.is_empty()).then(|| format!("clients can connect to {}", ready.join(", "))),
-        )
+        .evidence(format!("clients can connect to {}", ready.join(", ")))
         .fix(recover.note("restores full redundancy with empty volumes"))
         .risk("the cluster never gets back what only those brokers had")
+}
+
+fn open_fence(health: &Health<'_>, given_up: &[String]) -> Option<Finding> {
+    let open = health.running().filter(|(_, answer)| answer.has_open_fence(given_up));
+    let open: Vec<&str> = open.map(|(pod, _)| pod).collect();
+
+    let title = format!("the fence against the old brokers is open on {}", open.join(", "));
+    let finding = Finding::error(ErrorCode::GivenUp, title)
+        .subjects(given_up)
+        .evidence("if they were only cut off, they can reconnect and overwrite newer messages")
+        .fix(health.recover("closes it"));
+    (!open.is_empty()).then_some(finding)
 }
 
 pub(crate) fn interrupted(unfinished: Unfinished) -> Finding {
@@ -96,6 +113,10 @@ pub(crate) fn interrupted(unfinished: Unfinished) -> Finding {
     // A new backup would stop the brokers again, and needs a repository.
     if kind == OperationKind::Backup {
         return finding.fix(abandon.note("starts the brokers that the backup stopped"));
+    }
+    // A rollback can only be finished, and `abandon` is what does that.
+    if finish == abandon {
+        return finding.fix(finish);
     }
     if is_risky_to_finish {
         let risk = "finishing it may stop brokers or delete data";

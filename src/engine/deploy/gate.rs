@@ -1,6 +1,6 @@
 //! Checks every deploy in a plan, whichever command made it: the brokers must find their data, their
-//! pods must be able to start, and the user must be allowed to create the objects. All checks look
-//! at the same rendering.
+//! pods must be able to start, given-up brokers must stay out, and the user must be allowed to
+//! create the objects. All checks look at the same rendering.
 
 use std::collections::BTreeSet;
 use std::mem::take;
@@ -15,7 +15,9 @@ use crate::context::Context;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::lint;
 use crate::engine::admission::{self, Replacement};
+use crate::engine::scheduling::FirstLook;
 use crate::engine::{Action, Danger, Loss, Plan, Step, chart_review};
+use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::hooks::Operation;
 use crate::helm::manifest_diff::{RESOURCE_POLICY, object_name};
@@ -27,12 +29,14 @@ use crate::kube::op::Effect;
 use crate::kube::{objects, permissions};
 use crate::live::data_location::Separation;
 use crate::live::deployed::Deployed;
+use crate::live::gate_and_fence::Gap;
 use crate::live::observe::permissions::{install_permissions, to_create};
 use crate::live::observe::require_helm_permissions;
 use crate::live::preview::hooks;
 use crate::live::preview::validation::{Rejection, Setting, Validator};
 use crate::live::rendered::RenderedRelease;
 use crate::live::stored_revision::Approval;
+use crate::profile::Release;
 use crate::system::parallel;
 use crate::system::secret::SecretStore;
 use crate::text::Text;
@@ -48,7 +52,7 @@ const UNRENDERED: &str = "Helm couldn't render the chart";
 /// # Errors
 /// One of those steps must not run.
 pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStore) -> Result<()> {
-    // Which brokers work is read while the new pods are tried, because that saves a round trip.
+    // The brokers and their nodes are read while the new pods are tried, which saves round trips.
     let unchecked = plan.clone();
     let found = OnceLock::new();
     let find = || found.get_or_init(|| Replacement::find(context, &unchecked));
@@ -58,14 +62,20 @@ pub(crate) fn check_all(context: &Context, plan: &mut Plan, secrets: &SecretStor
         let is_likely = !revisions.is_empty() && Replacement::is_possible(&unchecked);
         let verdict = (is_likely || replaces_brokers())
             .then(|| admission::try_pods(context, &unchecked.target, &revisions));
-        anyhow::Ok(verdict)
+        anyhow::Ok((verdict, revisions))
     };
-    let (_, verdict) = parallel::both(find, check);
+    let look_at_nodes = || match find() {
+        Ok(Some(replacement)) => FirstLook::take(context, &unchecked, replacement),
+        _ => FirstLook::default(),
+    };
+    let (nodes, checked) = parallel::both(look_at_nodes, check);
 
     let replacement = found.into_inner().transpose()?.flatten();
-    let Some((replacement, verdict)) = replacement.zip(verdict?) else { return Ok(()) };
+    let (verdict, revisions) = checked?;
+    let Some((replacement, verdict)) = replacement.zip(verdict) else { return Ok(()) };
     context.stop_if_interrupted()?;
-    replacement.declare(plan, verdict)
+    replacement.declare(plan, verdict)?;
+    nodes.declare(context, plan, replacement.step, &revisions)
 }
 
 /// Returns the revision that each deploy creates, or why it's unknown.
@@ -195,11 +205,14 @@ impl Gate<'_> {
         let Some(Rendering { release: next, hooks, review }) =
             rendering::fetch(context, deploy, is_uninstalled, manifest, deletable, self.secrets)?
         else {
+            require_hold_kept(release, manifest, None)?;
             if !starts_fresh {
                 declare_unrendered(step);
             }
             return Ok((None, Err(UNRENDERED.to_owned())));
         };
+        require_hold_kept(release, manifest, next.as_ref().ok().zip(Some(&review)))?;
+
         let next = match next {
             Ok(next) => next,
             Err(reason) => {
@@ -301,6 +314,26 @@ impl Gate<'_> {
         let review = permissions::review(&self.context.tools, target, &needed);
         require_helm_permissions(&review.denied, &needed, target)
     }
+}
+
+/// `next` is `None` if the revision is unknown. No consent can make up for that, because an old
+/// broker that gets back in overwrites what the survivors have confirmed.
+fn require_hold_kept(
+    release: &Release,
+    deployed: &str,
+    next: Option<(&RenderedRelease, &Review)>,
+) -> Result<(), Failure> {
+    if !release.target.has_given_up() {
+        return Ok(());
+    }
+
+    let gap = match (RenderedRelease::parse(deployed), next) {
+        (Ok(deployed), Some((next, review))) => {
+            Gap::in_revision(release, [&deployed, next], &review.hooks)
+        }
+        _ => Some(Gap::Unknown),
+    };
+    gap.map_or(Ok(()), |gap| Err(gap.refusal(release)))
 }
 
 /// Some charts only render with the real secrets, so a refusal would leave no way forward.

@@ -11,6 +11,7 @@ use anyhow::Result;
 
 use super::Plan;
 use super::backup_job::UnprovenJob;
+use crate::chart::ChartRef;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::diagnosis::health::checkup::answered;
@@ -140,6 +141,13 @@ pub(crate) fn require_allowed(context: &Context, live: &mut Live) -> Result<()> 
         return Err(problem.refusal(target, &names.journal, &profile.name).into());
     }
     live.require_hold_kept(profile, context.operation.as_ref())?;
+
+    let works_on_survivors =
+        context.operation.as_ref().is_none_or(OperationKind::works_on_survivors);
+    let gets_gate_back = live.is_uninstalled_during_hold() && profile.chart == ChartRef::Builtin;
+    if works_on_survivors && (live.can_operate_survivors() || gets_gate_back) {
+        live.leave_out_given_up();
+    }
 
     if blocker(context, live).is_some() && live.may_have_spent_record() {
         drop_record_if_spent(context, live)?;

@@ -59,6 +59,11 @@ impl Rollout {
         }
         pods.sort_by(|left, right| left.name.cmp(&right.name));
 
+        pods.retain(|pod| !target.given_up.contains(&pod.name));
+        if let Some(set) = &mut stateful_set {
+            set.leave_out(&target.given_up, &pods);
+        }
+
         let mut logs = LogReader::new(&run.context.tools, target).read_boot_phases(&mut pods);
         for log in logs.values_mut() {
             *log = character_codes::long_log_as_text(log);

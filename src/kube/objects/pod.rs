@@ -46,7 +46,16 @@ pub struct PodSpec {
 impl PodSpec {
     /// Whether the built-in chart's start gate can hold this pod back on request.
     pub(crate) fn has_start_gate(&self) -> bool {
-        self.init_containers.iter().any(|container| container.name == "start-gate")
+        self.start_gate().is_some()
+    }
+
+    pub(crate) fn start_gate(&self) -> Option<&Container> {
+        self.init_containers.iter().find(|container| container.name == "start-gate")
+    }
+
+    /// Whether a recovery has added the gate, because the chart has none.
+    pub(crate) fn has_added_gate(&self) -> bool {
+        self.volumes.iter().any(|volume| volume.name == "mqctl-hold")
     }
 
     /// Whether the start gate also keeps Mnesia from loading stale metadata. It didn't in earlier

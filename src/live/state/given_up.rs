@@ -1,15 +1,19 @@
 //! Brokers that the cluster went on without. Together they could revive the old cluster, so nothing
 //! may start them until their volumes have been replaced.
 
-use super::{BrokerPod, ClusterState};
-use crate::chart::{ChartRef, ResourceNames};
+use super::{BrokerPod, ClusterState, PodState};
+use crate::chart::ResourceNames;
 use crate::context::operation::OperationKind;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::pod::PodSpec;
 use crate::live::journal::SavedStatefulSet;
 use crate::profile::Profile;
-use crate::text::mqctl;
+use crate::text::{mqctl, text};
+
+/// What takes the place of `mqctl install` during a hold, for a release without a profile.
+pub(crate) const DEPLOY_WITHOUT_PODS: &str =
+    "deploy the release as before but with 0 replicas, so that no old broker starts";
 
 impl ClusterState {
     /// Whether the recovery that gave up on brokers has finished, and they're still held back.
@@ -32,8 +36,40 @@ impl ClusterState {
     pub(crate) fn is_held(&self, name: &str) -> bool {
         let pod = self.pods.iter().find(|pod| pod.name == name);
         self.held_pods.iter().any(|held| held == name)
-            && self.pod_spec().is_some_and(PodSpec::has_start_gate)
+            && self.has_gate_for_new_pods()
             && pod.is_none_or(BrokerPod::is_before_gate)
+    }
+
+    /// While a command has removed the StatefulSet, the next pods come from the copy that it saved.
+    fn has_gate_for_new_pods(&self) -> bool {
+        let saved =
+            || self.journal.saved_stateful_set.as_ref().is_some_and(SavedStatefulSet::has_gate);
+        self.pod_spec().map_or_else(saved, PodSpec::has_start_gate)
+    }
+
+    /// Whether the survivors can be operated as a cluster of their own. An unfinished recovery goes
+    /// first, unless it's stuck on a survivor that may need a change in order to start.
+    pub(crate) fn can_operate_survivors(&self) -> bool {
+        let mut survivors = self.pods.iter().filter(|it| !self.journal.given_up.contains(&it.name));
+        let needs_repair = self.is_hold_intact() && survivors.any(|it| it.state != PodState::Ready);
+
+        !self.journal.given_up.is_empty()
+            && !self.is_hold_record_damaged
+            && (self.awaits_replacements() || needs_repair)
+    }
+
+    /// Drops these pods from the state.
+    pub(crate) fn leave_out(&mut self, given_up: &[String]) {
+        self.pods.retain(|pod| !given_up.contains(&pod.name));
+        if let Some(set) = &mut self.stateful_set {
+            set.leave_out(given_up, &self.pods);
+        }
+    }
+
+    /// Whether a recovery has nothing to start the survivors from until the chart is installed again.
+    pub(crate) fn is_uninstalled_during_hold(&self) -> bool {
+        let can_be_recreated = self.journal.stateful_set().is_some() && !self.services.is_empty();
+        !self.journal.given_up.is_empty() && self.stateful_set.is_none() && !can_be_recreated
     }
 
     /// No recovery gives up on every broker, so only the pods themselves can confirm such a record.
@@ -42,7 +78,8 @@ impl ClusterState {
         // scaled by hand.
         let live = self.stateful_set.as_ref().and_then(|set| set.spec.replicas);
         let saved = self.journal.stateful_set().and_then(SavedStatefulSet::replicas);
-        let size = live.max(saved).unwrap_or(0);
+        let deployed = self.deployed_size().or(u32::try_from(self.claims.len()).ok());
+        let size = live.max(saved).max(deployed).unwrap_or(0);
         let covers_all = |pods: &[String]| {
             size > 0 && (0..size).all(|it| pods.contains(&format!("{}-{it}", names.stateful_set)))
         };
@@ -51,7 +88,10 @@ impl ClusterState {
         }
 
         let mut held = self.journal.given_up.clone();
-        held.retain(|pod| self.is_held(pod));
+        held.retain(|pod| match self.stateful_set {
+            Some(_) => self.is_held(pod),
+            None => self.held_pods.contains(pod),
+        });
         self.change_given_up(if covers_all(&held) { Vec::new() } else { held });
         self.is_hold_record_damaged = true;
     }
@@ -86,13 +126,7 @@ impl ClusterState {
         profile: &Profile,
         next: Option<&OperationKind>,
     ) -> Result<(), Failure> {
-        use OperationKind::{Install, Purge, Rebuild, Recover, Restore, Upgrade};
-
-        // The survivors may need a profile change in order to start. This chart keeps its gate.
-        let survivors = self.pods.iter().filter(|pod| !self.journal.given_up.contains(&pod.name));
-        let is_repair = profile.chart == ChartRef::Builtin
-            && self.is_hold_intact()
-            && self.ready().count() < survivors.count();
+        use OperationKind::{Backup, Install, Purge, Rebuild, Recover, Restore};
 
         // New brokers would have the old names, and no fence. Only `recover` can check that the old
         // processes are gone, and it needs the survivors for that.
@@ -102,10 +136,20 @@ impl ClusterState {
 
         match next {
             _ if self.journal.given_up.is_empty() && !self.is_hold_record_damaged => Ok(()),
+            Some(Install) if self.is_uninstalled_during_hold() && !self.is_hold_record_damaged => {
+                Ok(())
+            }
             Some(Restore | Rebuild) if must_check_first => Err(self.given_up_refusal(profile)),
             None | Some(Recover | Restore | Rebuild | Purge) => Ok(()),
-            Some(Install | Upgrade) if is_repair => Ok(()),
-            Some(_) => Err(self.given_up_refusal(profile)),
+            Some(Backup) if self.awaits_replacements() => Ok(()),
+            Some(next) if next.works_on_survivors() && self.can_operate_survivors() => Ok(()),
+            Some(next) => {
+                let mut failure = self.given_up_refusal(profile);
+                if let Some(reason) = why_it_needs_all_brokers(next) {
+                    failure.message = format!("{}\n  {reason}", failure.message);
+                }
+                Err(failure)
+            }
         }
     }
 
@@ -113,6 +157,12 @@ impl ClusterState {
         let recover = mqctl!["recover", profile.name];
         let hint = if self.is_hold_record_damaged {
             mqctl!["abandon", profile.name].comment("drops the record, and starts no broker")
+        } else if self.is_uninstalled_during_hold() && profile.unmanaged().is_some() {
+            text![DEPLOY_WITHOUT_PODS, ", then: ", recover]
+        } else if self.is_uninstalled_during_hold() {
+            mqctl!["install", profile.name].comment("reuses the volumes, and holds them back")
+        } else if self.awaits_replacements() && self.ready().next().is_none() {
+            recover.comment("starts the other brokers")
         } else if self.awaits_replacements() {
             recover.comment("starts over with empty volumes for those brokers, and asks first")
         } else {
@@ -122,4 +172,15 @@ impl ClusterState {
             .hint(hint)
             .code(ErrorCode::GivenUp)
     }
+}
+
+fn why_it_needs_all_brokers(operation: &OperationKind) -> Option<&'static str> {
+    use OperationKind::{Delete, Migrate, RotateCookie, Stop};
+
+    Some(match operation {
+        RotateCookie => "they couldn't follow a new cookie, which all brokers have to get together",
+        Stop | Delete => "only a running survivor can check that their old processes are gone",
+        Migrate => "a migration would leave their volumes, the start gate and the fence behind",
+        _ => return None,
+    })
 }

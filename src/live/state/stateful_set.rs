@@ -9,6 +9,7 @@ use crate::kube::annotations::PAUSED;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::{self, StatefulSetSpec};
 use crate::kube::objects::{self, ManagedFields};
+use crate::live::MAX_BROKERS;
 
 const SET_BY_API_SERVER: [&str; 5] =
     ["uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"];
@@ -92,6 +93,27 @@ impl BrokerSet {
     /// Whether the pod was created from an earlier template.
     pub(crate) fn is_newer_than(&self, pod: &BrokerPod) -> bool {
         self.revision.as_ref().zip(pod.revision.as_ref()).is_some_and(|(newest, own)| newest != own)
+    }
+
+    /// Judges the StatefulSet by its other `pods`. The given-up ones count as updated and ready,
+    /// because there's no point in waiting for them.
+    pub(crate) fn leave_out(&mut self, given_up: &[String], pods: &[BrokerPod]) {
+        if given_up.is_empty() {
+            return;
+        }
+
+        let count = |is_done: &dyn Fn(&BrokerPod) -> bool| {
+            let is_counted = |ordinal: &u32| {
+                let suffix = format!("-{ordinal}");
+                given_up.iter().any(|name| name.ends_with(&suffix))
+                    || pods.iter().any(|pod| pod.name.ends_with(&suffix) && is_done(pod))
+            };
+            (0..self.replicas.min(MAX_BROKERS)).filter(is_counted).map(|_| 1).sum::<u32>()
+        };
+        let updated = count(&|pod| pod.exists() && !self.is_newer_than(pod));
+
+        self.ready = count(&BrokerPod::gets_traffic);
+        self.settled = self.is_observed() && updated == self.replicas;
     }
 
     /// Whether every replica is on the latest template and ready.

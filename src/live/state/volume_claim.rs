@@ -48,7 +48,8 @@ impl ClusterState {
         }
 
         let mut brokers = Vec::new();
-        for (pod, claim) in names.pods.iter().zip(&names.claims) {
+        for claim in &names.claims {
+            let Some(pod) = names.pods.iter().find(|pod| claim.ends_with(*pod)) else { continue };
             if !self.claims.iter().any(|existing| existing.metadata.name == *claim) {
                 brokers.push(pod.as_str());
             }

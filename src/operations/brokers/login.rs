@@ -13,7 +13,7 @@ pub(crate) fn log_in(release: &Release) -> Step {
 /// Like [`log_in`], and saves a later step its own call to each broker.
 pub(crate) fn log_in_and_prefetch(release: &Release, prefetch: Option<StatusQuery>) -> Step {
     let expected = ExpectedHealth::of(release);
-    let cluster = if release.profile.replicas == 1 { "The broker" } else { "The cluster" };
+    let cluster = if release.members() == 1 { "The broker" } else { "The cluster" };
 
     let step = if expected.any_password {
         Step::reads(Verb::CHECK, "cluster health", "membership, alarms and queues on each broker")

@@ -9,7 +9,9 @@
 //! | a new pod would start without the data | `guards::require_persistent_data`, or the step becomes destructive |
 //! | a new pod refers to a missing object | `guards::ReferenceGuard` |
 //! | the API server would deny a new pod | the engine's dry run, based on the pods that each call stops |
+//! | no node would take a new pod | the engine's `scheduling`, for the same pods, and again before each stop |
 //! | a queue would lose its majority | `majorities`, before the plan is shown and before each stop |
+//! | a new pod would let a given-up broker back in | `hold`, and the engine's gate for a deploy |
 //! | a restarted broker serves worse than before | `rollout`, before the next one stops |
 //! | applications don't come back | the engine's roll call, between two stops and at the end |
 //! | Argo CD, Flux or the operator would undo the steps | the engine suspends them or has the user do it, based on each call's [`Effect`](crate::kube::op::Effect) |
@@ -17,6 +19,7 @@
 //! | the release is protected | the engine asks for its name at a terminal before any destructive step |
 
 pub(crate) mod guards;
+mod hold;
 mod kubectl;
 pub(crate) mod login;
 pub(crate) mod majorities;

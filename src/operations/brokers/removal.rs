@@ -4,7 +4,7 @@ use super::guards::{self, WHEN_DELETED};
 use super::kubectl::{self, Grace};
 use super::shutdown::{self, Shutdown};
 use super::volumes::{BrokerVolume, SetAside};
-use super::{old_mounts, statefulset, uninstall};
+use super::{hold, old_mounts, statefulset, uninstall};
 use crate::engine::helper_pod;
 use crate::engine::{Danger, Loss, Step, Verb};
 use crate::error::Failure;
@@ -46,7 +46,9 @@ fn run_uninstall(live: &Live, step: Step) -> Step {
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
 pub(crate) fn roll_back(live: &Live, mut step: Step) -> Step {
     if let Some(pending) = live.release.get().and_then(|it| it.revision.parse::<u64>().ok()) {
-        step = step.action(old_mounts::make_way_for(live, pending.saturating_sub(1)));
+        let previous = pending.saturating_sub(1);
+        step = hold::require_in_revision(live, step, previous);
+        step = step.action(old_mounts::make_way_for(live, previous));
     }
     let rollback = helm::rollback(live.target(), None);
     if live.is_rollout_paused() {
@@ -58,7 +60,8 @@ pub(crate) fn roll_back(live: &Live, mut step: Step) -> Step {
 /// Rolls back to a revision. The caller takes care of the pods, unless [`replace`] has removed them.
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
 pub(crate) fn reinstate(live: &Live, step: Step, revision: u64) -> Step {
-    step.action(old_mounts::make_way_for(live, revision))
+    hold::require_in_revision(live, step, revision)
+        .action(old_mounts::make_way_for(live, revision))
         .run(helm::rollback(live.target(), Some(revision)))
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::guards::{self, WHEN_SCALED};
 use super::kubectl::scale;
-use super::ordered_start;
+use super::{hold, ordered_start};
 use crate::chart::ResourceNames;
 use crate::engine::{Step, Verb};
 use crate::error::Failure;
@@ -56,7 +56,7 @@ pub(crate) fn start(live: &Live) -> Result<Step, Failure> {
     }
 
     // From here on, the StatefulSet is once again the source of truth for the broker count.
-    Ok(step.record(target, |journal| {
+    Ok(hold::require_in_template(live, step).record(target, |journal| {
         journal.stop = None;
         journal.orderly_shutdown = None;
         journal.size_before_shutdown = None;

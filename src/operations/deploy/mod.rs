@@ -4,6 +4,7 @@
 
 pub(crate) mod change_preview;
 mod client_access;
+pub(crate) mod direct_way;
 pub mod facts;
 mod khepri_migration;
 pub(crate) mod load_balancers;
@@ -12,6 +13,7 @@ pub mod next_revision;
 mod notes;
 pub(crate) mod object_changes;
 pub(crate) mod omission;
+mod onto_hold;
 pub mod phases;
 pub mod planner;
 pub(crate) mod preconditions;
@@ -30,6 +32,7 @@ mod settings_first;
 mod shared_credentials;
 pub(crate) mod steps;
 mod surroundings;
+mod survivors;
 pub(crate) mod to_version;
 pub(crate) mod upgrade_path;
 mod version_check;

@@ -6,7 +6,7 @@ use super::next_revision::NextRevision;
 use super::release_change::ReleaseChange;
 use super::request::{ChangeRequest, DeployCommand};
 use super::steps::{distribution, recreate_statefulset};
-use super::{revisions, rollout, version_check};
+use super::{revisions, rollout, survivors, version_check};
 use crate::chart::{EmbeddedChart, profile_hint};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::drift::{self, Difference, Remedy};
@@ -33,6 +33,7 @@ pub(super) fn check_local(request: &ChangeRequest<'_>) -> Result<()> {
     refuse(being_deleted(request))?;
     refuse(not_installed(request))?;
     refuse(keyword_as_name(release))?;
+    refuse(survivors::refused(request))?;
 
     refuse(missing_storage_class(request))?;
     refuse(other_volumes(request))?;
@@ -379,7 +380,8 @@ fn repairs_rollout(change: &ReleaseChange<'_>) -> bool {
 /// time. An alarm only blocks a version upgrade, since any other change may be the fix for it.
 fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     let ChangeRequest { release, state, .. } = *change.request;
-    let size = state.stateful_set.as_ref()?.replicas as usize;
+    let replicas = state.stateful_set.as_ref()?.replicas as usize;
+    let size = replicas.saturating_sub(release.target.given_up.len());
 
     // A pod that a quota or policy rejected doesn't exist, and Kubernetes won't restart any other
     // pod until it's ready.

@@ -124,7 +124,7 @@ pub(crate) fn prepare_for(
     opt_ins: OptIns<'_>,
 ) -> Result<PreparedPlan> {
     let mut state = read_to_change(context, release, mode == Mode::Preview, opt_ins)?;
-    let release = &state.with_installed_version(release);
+    let release = &state.with_installed_version(release).leaving_out(&state.target().given_up);
     let profile = &release.profile;
     let users = users::fetch(&context.tools, release, &state)?;
 

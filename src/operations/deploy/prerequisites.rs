@@ -9,6 +9,7 @@ use super::next_revision::NextRevision;
 use super::phases::DeployPlan;
 use super::request::ChangeRequest;
 use super::steps::adopt_objects;
+use super::survivors;
 use crate::context::Context;
 use crate::engine::deploy::gate;
 use crate::engine::{Plan, Step, Verb, kept_secrets};
@@ -45,6 +46,7 @@ pub(super) fn volume_move(
     secrets: &SecretStore,
     plan_change: impl Fn(&Live) -> Result<PlannedChange>,
 ) -> Result<Option<Plan>> {
+    survivors::require_same_volumes(release, state)?;
     let Some(mut plan) = move_volumes::plan(context, release, state)? else { return Ok(None) };
 
     move_volumes::assume_moved(&release.profile, state);
@@ -87,6 +89,8 @@ pub(super) fn adoption(
         }
         Err(_) => return Ok(None),
     };
+
+    survivors::require_hold_not_among(release, &objects)?;
 
     let has_brokers = state.release.is_missing()
         && state.stateful_set.is_some()

@@ -108,7 +108,7 @@ pub(super) fn unpause(change: &ReleaseChange<'_>) -> Option<Step> {
 pub(super) fn replace_pods(change: &ReleaseChange<'_>, rollout: &Rollout) -> Step {
     let profile = &change.release.profile;
     let mut pods = left_to_kubernetes(change);
-    let order = if profile.replicas == 1 {
+    let order = if change.release.members() == 1 {
         "clients can't connect in the meantime"
     } else if pods.is_empty() {
         "each must serve as well as before"

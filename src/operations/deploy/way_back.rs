@@ -98,7 +98,8 @@ impl Fallback for WayBack {
             bail!(self.after_settings.unwrap_or("the rollout had already finished"));
         }
 
-        let live = Live::observe(&run.context.tools, &StateQuery::new(&self.release, &[]))?;
+        let mut live = Live::observe(&run.context.tools, &StateQuery::new(&self.release, &[]))?;
+        live.leave_out_given_up();
         let steps = rollback::steps(&live, good, self.recorded_profile.as_deref())?;
         rollback::require_harmless(run, &live, good)?;
         Ok(steps)

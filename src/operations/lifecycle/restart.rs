@@ -23,7 +23,12 @@ pub(crate) fn restart(live: &Live) -> Result<Plan, Failure> {
     let release = live.release();
     let Release { profile, target, names } = release;
     let set = require_running_set(release, live)?;
-    if let Some(pod) = live.pods.iter().find(|pod| set.is_newer_than(pod)) {
+
+    // While the gate is mqctl's addition, neither Helm nor Kubernetes can roll out a change.
+    let image = set.pod_spec().container(&target.container).and_then(|it| it.image.as_ref());
+    let may_apply =
+        |pod: &BrokerPod| set.pod_spec().has_added_gate() && pod.image.as_ref() == image;
+    if let Some(pod) = live.pods.iter().find(|pod| set.is_newer_than(pod) && !may_apply(pod)) {
         let message = format!(
             "the StatefulSet has a change that hasn't reached `{}`, and a restart would apply it",
             pod.name
@@ -60,7 +65,8 @@ pub(crate) fn restart(live: &Live) -> Result<Plan, Failure> {
 
     let mut steps = Vec::from_iter(withdraw_announcement(live));
     steps.push(record(target, &pending, resumes));
-    steps.push(rollout::restart(live, step, &pods, resumes)?.done(brokers_ready(live.size())));
+    steps
+        .push(rollout::restart(live, step, &pods, resumes)?.done(brokers_ready(release.members())));
     steps.push(log_in(release));
 
     let mut warnings = Vec::new();
@@ -73,7 +79,7 @@ pub(crate) fn restart(live: &Live) -> Result<Plan, Failure> {
 
     let action = if resumes { "Finish restarting" } else { "Restart" };
     Ok(Plan {
-        summary: format!("{action} {}", plurals::count(live.size(), "broker")),
+        summary: format!("{action} {}", plurals::count(release.members(), "broker")),
         next_steps: vec![ready_line(&release.target)],
         warnings,
         ..Plan::new("restart", release, live, steps)

@@ -57,7 +57,7 @@ pub(crate) fn start(live: &Live) -> Result<Plan, Failure> {
     }
 
     let names = &release.names;
-    let brokers = plurals::count(live.size(), "broker");
+    let brokers = plurals::count(release.members(), "broker");
 
     let mut steps = Vec::from_iter(start::withdraw_announcement(live));
 
@@ -85,7 +85,7 @@ pub(crate) fn start(live: &Live) -> Result<Plan, Failure> {
         let booting = start::unready(live, names);
         let (object, detail) = start::describe_boot(&booting, names, release.profile.timeouts.boot);
         let boot = Step::reads(Verb::WAIT_FOR, object, detail).wait(Condition::AllReady);
-        steps.push(boot.done(start::brokers_ready(live.size())));
+        steps.push(boot.done(start::brokers_ready(release.members())));
         steps.push(log_in(release));
     }
 

@@ -318,12 +318,12 @@ fn audit_without(release: &Release, lost: &[&'static str], may_lack_newest: bool
     release.ledger.avoiding(lost).write_through(lost[0]);
 }
 
-/// Neither time nor a deploy lets the old members start.
+/// Neither time nor a command lets the old members start.
 pub(super) fn assert_held_back(world: &World, pods: &[&str]) {
     let are_held = || pods.iter().all(|pod| is_held(&world.namespace.object("pod", pod)));
     world.namespace.until("the old members are at the gate", BOOT, |_| are_held());
 
-    for command in ["install", "delete", "abandon"] {
+    for command in ["stop", "delete", "abandon"] {
         world.mqctl(&[command, NAME, "--confirm", NAME]).expect(78).assert_stderr(&["given up"]);
     }
     until_first(world, "GIVEN-UP");
@@ -335,7 +335,7 @@ pub(super) fn assert_held_back(world: &World, pods: &[&str]) {
     assert!(are_held());
 }
 
-fn restore_redundancy(release: &Release) {
+pub(super) fn restore_redundancy(release: &Release) {
     let Release { world, ledger, .. } = release;
     let replace = ["recover", NAME, "--strategy", "replace", "--powered-off"];
     world.mqctl(&[&replace[..], &["--yes"]].concat()).expect(64);

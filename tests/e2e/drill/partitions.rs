@@ -3,9 +3,11 @@
 
 use std::time::Duration;
 
+use super::backup::survivors::back_up_and_restore_elsewhere;
 use super::ledger::Loss;
 use super::lost_nodes::{assert_held_back, give_up};
 use super::release::Release;
+use super::survivors::{cure_memory_alarm, memory_limit};
 use crate::harness::environment::{Helm, KHEPRI, MNESIA};
 use crate::harness::family::Family;
 use crate::harness::findings::{problems, until_first};
@@ -23,14 +25,13 @@ const KUBELET_DELAY: Duration = Duration::from_secs(30);
 
 pub(super) fn tests() -> Vec<Test> {
     let setups = [
-        ("Khepri", Setup::builtin(Helm::Four, KHEPRI, 3)),
-        ("Mnesia", Setup::builtin(Helm::Four, MNESIA, 3)),
-        ("bitnami", Setup::family(Family::Bitnami, Helm::Four, 3)),
+        ("Khepri", Setup::builtin(Helm::Four, KHEPRI, 3), with_own_gate as fn(&mut Release)),
+        ("Mnesia", Setup::builtin(Helm::Four, MNESIA, 3), with_own_gate),
+        ("bitnami", Setup::family(Family::Bitnami, Helm::Four, 3), with_added_gate),
     ];
-    let test = |(name, setup)| {
+    let test = |(name, setup, body): (&str, Setup, fn(&mut Release))| {
         let name = format!("only cut off: {name}");
-        let test =
-            Test::new(name.clone(), move || old_brokers_return(&Release::install(setup, &name)));
+        let test = Test::new(name.clone(), move || body(&mut Release::install(setup, &name)));
         test.long().alone().on_test_cluster("ipv4")
     };
     setups.map(test).into()
@@ -42,8 +43,43 @@ pub(super) fn is_possible(world: &World) -> bool {
     LOST.iter().all(|pod| node_of(pod) != node_of("mq-0"))
 }
 
-pub(super) fn old_brokers_return(release: &Release) {
-    let Release { world, ledger, .. } = release;
+fn with_own_gate(release: &mut Release) {
+    old_brokers_return(release, |release| {
+        operate_survivor(release);
+        back_up_and_restore_elsewhere(release, &LOST);
+    });
+
+    // The new brokers have the change too.
+    let world = &release.world;
+    assert_eq!(memory_limit(world, "mq-2"), memory_limit(world, "mq-0"));
+    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
+}
+
+fn with_added_gate(release: &mut Release) {
+    old_brokers_return(release, |release| {
+        let refusal = release.world.mqctl(&["upgrade", NAME, "--yes"]).expect(78);
+        refusal.assert_stderr(&["no start gate"]);
+        operate_survivor(release);
+    });
+}
+
+fn operate_survivor(release: &mut Release) {
+    cure_memory_alarm(release, "mq-0");
+    assert_serves_alone(release);
+
+    release.world.mqctl(&["restart", NAME, "--yes"]).expect(0);
+    assert_serves_alone(release);
+
+    // The held pods' older template is no problem of its own.
+    let report = until_first(&release.world, "GIVEN-UP");
+    eprintln!("{}", release.world.mqctl(&["doctor", NAME]).summary());
+    eprintln!("{}", release.world.mqctl(&["status", NAME]).summary());
+    assert!(problems(&report).iter().all(|it| it["code"] != "CONF-NOT-ROLLED"), "{report:#}");
+}
+
+/// `meanwhile` runs when the network is back, and the old brokers are still running.
+pub(super) fn old_brokers_return(release: &mut Release, meanwhile: fn(&mut Release)) {
+    let Release { world, ledger, .. } = &*release;
     let survivor = ledger.avoiding(&LOST);
     ledger.write_through("mq-0");
 
@@ -68,20 +104,20 @@ pub(super) fn old_brokers_return(release: &Release) {
     ledger.write_to_another_cluster(&old_address);
 
     drop(partition);
-    let assert_serves_alone = || {
-        survivor.write_through("mq-0");
-        assert_eq!(eval(world, "mq-0", "nodes().").trim(), "[]", "an old broker is back");
-    };
     std::thread::sleep(KUBELET_DELAY);
-    assert_serves_alone();
+    assert_serves_alone(release);
     assert!(world.namespace.log("mq-0").contains("rejected"), "no old broker tried to connect");
 
     // The fence outlasts both a container and a pod.
     for stop in [crash, halt] {
         restart_survivor(world, stop);
-        assert_serves_alone();
+        assert_serves_alone(release);
     }
 
+    meanwhile(release);
+    assert_serves_alone(release);
+
+    let Release { world, ledger, .. } = &*release;
     let report = until_first(world, "GIVEN-UP");
     assert!(problems(&report).iter().all(|it| it["code"] != "COOKIE"), "{report:#}");
     let wrong_claim = [&REPLACE[..], &["--powered-off"]].concat();
@@ -107,6 +143,11 @@ pub(super) fn old_brokers_return(release: &Release) {
     // A fence that was left on the volume would close again now.
     restart_survivor(world, halt);
     world.assert_healthy();
+}
+
+fn assert_serves_alone(Release { world, ledger, .. }: &Release) {
+    ledger.avoiding(&LOST).write_through("mq-0");
+    assert_eq!(eval(world, "mq-0", "nodes().").trim(), "[]", "an old broker is back");
 }
 
 fn restart_survivor(world: &World, stop: fn(&World, &[&str])) {

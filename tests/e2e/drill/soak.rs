@@ -241,7 +241,7 @@ impl Round {
             Self::FailedRevision => without_loss(release, repair_failed_revision),
             Self::Partition => {
                 // It publishes by itself. Background traffic would also reach the old brokers.
-                partitions::old_brokers_return(release);
+                partitions::old_brokers_return(release, |_| ());
                 remedies::run(release, UPGRADE);
                 release.ledger.audit(&Loss::default())
             }

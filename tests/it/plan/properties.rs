@@ -122,6 +122,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 fn target() -> Target {
     Target {
         has_operator: false,
+        given_up: Vec::new(),
         origin: mqctl::kube::target::Origin::Profile,
         kubeconfig: None,
         context: Some("test".into()),

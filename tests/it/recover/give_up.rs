@@ -85,7 +85,7 @@ fn serves_from_the_survivor_and_keeps_all_claims() {
 #[test]
 fn no_command_releases_the_old_members() {
     let world = two_brokers_given_up();
-    for command in ["install", "upgrade", "restart", "stop", "delete", "abandon"] {
+    for command in ["stop", "delete", "abandon"] {
         let run = world.run(&[command, "prodmq", "--confirm", "prodmq"]).assert_exit(78);
         run.assert_unchanged();
         assert_eq!(run.hint(), "mqctl recover prodmq", "{command}");

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::change::Change;
 use super::git::{commit, commit_and_recreate};
 use super::owner::{Owner, git, is_scaled_up, may_have_outgrown_record};
-use super::pods::replace_pods;
+use super::pods::{has_added_gate, replace_pods};
 use super::{configuration, helm, hostname, objects, profile};
 use crate::chart::families::hints::HintValues;
 use crate::chart::find_in;
@@ -33,6 +33,9 @@ pub(crate) fn apply(snapshot: &Snapshot, changes: &[Change]) -> Fix {
 
     let changes = &changes;
     let through_owner = match (Owner::of(snapshot), git(snapshot)) {
+        _ if has_added_gate(snapshot) && !snapshot.target.has_operator => {
+            objects::apply(snapshot, changes)
+        }
         (Owner::Profile, _) => profile::apply(snapshot, changes),
         (Owner::MissingProfile, _) => Some(restore_profile(snapshot)),
         (_, Some(git)) if changes.iter().any(|change| change.policy().is_some()) => {

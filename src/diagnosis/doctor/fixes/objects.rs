@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::change::Change;
 use super::configuration;
-use super::pods::replace_pods;
+use super::pods::{has_added_gate, replace_pods};
 use crate::chart::settings::{Place, Setting};
 use crate::chart::{self, POLICY};
 use crate::diagnosis::doctor::snapshot::Snapshot;
@@ -428,6 +428,9 @@ pub(super) fn object(snapshot: &Snapshot) -> String {
 
 fn reminder(snapshot: &Snapshot) -> String {
     match (&snapshot.profile.discovered, &snapshot.records.chart) {
+        _ if has_added_gate(snapshot) => {
+            "replacing the given-up brokers undoes this, so deploy the same change then".to_owned()
+        }
         (None, _) => "the chart has no value for this, so the next upgrade may undo it".to_owned(),
         (_, Some(source)) if source.regenerates_secrets => {
             "don't use `helm upgrade`: this chart would generate a new password and Erlang cookie"

@@ -2,6 +2,7 @@
 
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::finding::Fix;
+use crate::kube::objects::pod::PodSpec;
 use crate::live::state::PodState;
 use crate::text::mqctl;
 
@@ -9,7 +10,9 @@ use crate::text::mqctl;
 /// serving clients are deleted one at a time.
 pub(super) fn delete_stuck_pods(snapshot: &Snapshot) -> Option<Fix> {
     let is_stuck = |broker: &&BrokerSnapshot| {
-        broker.pod.exists() && !matches!(broker.pod.state, PodState::Ready | PodState::Terminating)
+        broker.pod.exists()
+            && !matches!(broker.pod.state, PodState::Ready | PodState::Terminating)
+            && !snapshot.cluster.journal.given_up.contains(&broker.pod.name)
     };
     let mut stuck: Vec<&BrokerSnapshot> = snapshot.not_running().filter(is_stuck).collect();
     if stuck.is_empty() {
@@ -31,5 +34,12 @@ pub(super) fn replace_pods(snapshot: &Snapshot, has_rollout: bool) -> Option<Fix
     }
 
     let restart = || Fix::rollout(mqctl!["restart", snapshot.profile.name]);
-    delete_stuck_pods(snapshot).or_else(|| (!has_rollout).then(restart))
+    let needs_restart = !has_rollout || has_added_gate(snapshot);
+    delete_stuck_pods(snapshot).or_else(|| needs_restart.then(restart))
+}
+
+/// Whether a recovery has added a start gate to the StatefulSet. A deploy would remove it, and the
+/// pods are only replaced on request.
+pub(super) fn has_added_gate(snapshot: &Snapshot) -> bool {
+    snapshot.cluster.pod_spec().is_some_and(PodSpec::has_added_gate)
 }

@@ -8,7 +8,7 @@ use anyhow::Result;
 
 use super::guards::{self, ReferenceGuard};
 use super::kubectl::{self, Grace, Pace};
-use super::{majorities, old_mounts, stuck_pods};
+use super::{hold, majorities, old_mounts, stuck_pods};
 use crate::chart::ResourceNames;
 use crate::diagnosis::forecast::drift;
 use crate::engine::execution::Execution;
@@ -77,7 +77,8 @@ impl Rollout {
         step.is_paced = self.is_paced;
         step = step.action(old_mounts::restore_keys(live));
         step = step.action(self.clone()).action(old_mounts::release(live));
-        forget(live.target(), self.set_pace(step, Pace::Unpaused))
+        step = hold::save_stateful_set(live, self.set_pace(step, Pace::Unpaused));
+        forget(live.target(), step)
     }
 
     fn set_pace(&self, step: Step, pace: Pace) -> Step {
@@ -97,6 +98,7 @@ pub(crate) fn restart(
     is_resumed: bool,
 ) -> Result<Step, Failure> {
     guards::require_persistent_data(live, "a restart")?;
+    step = hold::require_in_template(live, step);
     step.guards.push(ReferenceGuard::new(live));
     step.is_paced = true;
 

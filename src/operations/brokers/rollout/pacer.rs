@@ -11,7 +11,7 @@ use super::{Direction, Rollout};
 use crate::engine::execution::Execution;
 use crate::engine::regression::{Intended, Judge, Regression, Verdict};
 use crate::engine::roll_call::{self, check_applications};
-use crate::engine::{Condition, Task as _, backlog, wait};
+use crate::engine::{Condition, Task as _, backlog, scheduling, wait};
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::live::journal::{Operation, RolloutInProgress};
 use crate::live::state::{BrokerPod, BrokerSet, PodState};
@@ -53,7 +53,9 @@ pub(super) fn run(rollout: &Rollout, run: &mut Execution<'_>) -> Result<()> {
         });
     }
 
-    if rollout.is_paced || rollout.direction == Direction::InPlace {
+    // Kubernetes would wait forever for a held pod, and never get to the ones below it.
+    let has_held_pods = rollout.release.target.has_given_up();
+    if rollout.is_paced || rollout.direction == Direction::InPlace || has_held_pods {
         pacer.recreate_broken_pods(run)?;
     } else {
         pacer.wait_for_kubernetes(run)?;
@@ -240,7 +242,7 @@ impl Pacer<'_> {
             || pod.state != PodState::Ready
             || (has_failed_change && self.replaced.is_empty());
         let patience = if is_impaired { Patience::Brief } else { Patience::Full };
-        let size = self.rollout.release.profile.replicas;
+        let size = self.rollout.release.members();
         majorities::wait(run, &pod.name, size, patience)?;
 
         if pod.state != PodState::Ready {
@@ -252,7 +254,7 @@ impl Pacer<'_> {
         if backlog::wait_until_drained(run, &pod.name)? {
             majorities::wait(run, &pod.name, size, patience)?;
         }
-        Ok(())
+        scheduling::require_node(run, &pod.name)
     }
 
     /// Lets these pods come back from the newest template, and returns how.
@@ -264,10 +266,11 @@ impl Pacer<'_> {
         }
 
         // A partition is safer, because a pod that is evicted before its turn comes back unchanged.
-        // But it only works from the top down, and knows only one older template.
+        // But it only works from the top down, stops at a held pod, and knows one older template.
         let lowest = self.pods.iter().take_while(|pod| !pods.contains(&pod.name)).count();
         let (below, above) = self.pods.split_at(lowest);
         let fits_partition = self.rollout.direction == Direction::Forward
+            && !self.rollout.release.target.has_given_up()
             && below.iter().all(|pod| pod.revision.as_ref() == self.older_revision())
             && above.iter().all(|pod| pods.contains(&pod.name) || !self.has_old_template(pod));
 

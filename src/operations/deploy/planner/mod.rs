@@ -18,7 +18,9 @@ use super::steps::{
     store_credentials, trial, upgrade, users,
 };
 use super::way_back::{self, WayBack};
-use super::{notes, object_changes, preconditions, profile_changes, rollout, upgrade_path};
+use super::{
+    notes, object_changes, onto_hold, preconditions, profile_changes, rollout, upgrade_path,
+};
 use crate::chart::ChartRef;
 use crate::diagnosis::forecast::compatibility::Compatibility;
 use crate::diagnosis::forecast::drift::Difference;
@@ -59,12 +61,14 @@ pub fn plan(request: &ChangeRequest<'_>, facts: &DeployFacts<'_>) -> Result<Depl
     let change = &facts.change(request);
     preconditions::check_all(change)?;
 
-    let DeployPlan { mut outline, mut phases } =
+    let mut plan =
         if change.awaits_chart() { before_chart(change, facts)? } else { install(change, facts)? };
+    onto_hold::adapt(request, &facts.preview.objects, &mut plan)?;
+    let DeployPlan { mut outline, mut phases } = plan;
 
     phases.add_caveats(facts.caveats.clone());
     if phases.impact().is_destructive() && phases.backup.is_none() {
-        phases.backup = Some(export::step(request));
+        phases.backup = Some(export::step(request, phases.resume.is_some()));
     }
 
     outline.warnings.extend(facts.fallout.warning.clone());
@@ -242,7 +246,7 @@ pub(super) fn issue_certificate(request: &ChangeRequest<'_>) -> Result<Option<St
 
 fn outline(change: &ReleaseChange<'_>, facts: &DeployFacts<'_>) -> Plan {
     let ChangeRequest { release, state, .. } = *change.request;
-    let brokers = plurals::count(release.profile.replicas, "broker");
+    let brokers = plurals::count(release.members(), "broker");
     let revision = match state.release.get() {
         Some(deployed) => format!("revision {}, ", deployed.revision),
         None => String::new(),
@@ -368,7 +372,8 @@ fn how_to_connect(change: &ReleaseChange<'_>) -> Vec<Text> {
     // The chart's Service may not exist yet. All known charts use the same value for its type.
     let service_type = profile.values.get("service").and_then(|it| it.get("type")?.as_str());
     let is_exposed_by_chart = matches!(service_type, Some("NodePort" | "LoadBalancer"));
-    let is_exposed = profile.expose.is_some() || state.external.is_some() || is_exposed_by_chart;
+    let is_requested = profile.expose.is_some() && state.external_owner.is_none();
+    let is_exposed = is_requested || state.external.is_some() || is_exposed_by_chart;
     let outside: Text = if is_exposed {
         "already exposed; `status` shows the address".into()
     } else {
@@ -689,7 +694,7 @@ fn boot(change: &ReleaseChange<'_>, rollout: Option<&Rollout>) -> Step {
         Some(rollout) => rollout::replace_pods(change, rollout),
         None => Step::reads(Verb::WAIT_FOR, object, detail),
     };
-    step = step.wait(Condition::AllReady).done(start::brokers_ready(profile.replicas));
+    step = step.wait(Condition::AllReady).done(start::brokers_ready(change.release.members()));
 
     if change.state.journal.size_before_shutdown.is_some() {
         step = step.record(target, |journal| {

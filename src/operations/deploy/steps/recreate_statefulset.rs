@@ -210,7 +210,13 @@ pub(crate) fn fetch_resize_error(
 
 fn too_small_claims<'a>(request: &ChangeRequest<'a>) -> Vec<&'a VolumeClaim> {
     let desired = request.release.profile.storage.size.bytes();
-    let claims = request.state.claims.iter();
+
+    // Only a bound claim can grow, and a given-up broker's must not block the survivors'.
+    let is_beyond_help = |claim: &VolumeClaim| {
+        request.release.target.is_given_up_claim(&claim.metadata.name)
+            && matches!(claim.status.phase.as_str(), "Pending" | "Lost")
+    };
+    let claims = request.state.claims.iter().filter(|claim| !is_beyond_help(claim));
     claims.filter(|claim| claim.requested_bytes().is_some_and(|live| live < desired)).collect()
 }
 

@@ -145,6 +145,7 @@ fn has_joining_brokers(change: &ReleaseChange<'_>) -> bool {
 /// Whether the change ends with several running brokers that keep their queues.
 fn places_members(change: &ReleaseChange<'_>) -> bool {
     change.release.profile.replicas > 1
+        && !change.release.target.has_given_up()
         && !change.awaits_chart()
         && !change.opt_ins.replaces_release
 }
