@@ -145,7 +145,10 @@ fn desired_exposure(
     live: Option<&Service>,
 ) -> Result<Exposure> {
     let start = match (live, &profile.expose) {
-        (Some(live), _) if !args.applies_profile(profile) => Exposure::of_service(live),
+        (Some(live), declared) if !args.applies_profile(profile) => {
+            let name = declared.as_ref().and_then(|it| it.name.clone());
+            Exposure { name, ..Exposure::of_service(live) }
+        }
         (_, Some(declared)) => declared.clone(),
         _ if profile.tls_secret().is_some() => Exposure::with_tls(),
         _ => Exposure::default(),

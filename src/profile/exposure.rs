@@ -7,10 +7,14 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use schemars::JsonSchema;
+use serde_json::{Value, json};
 
 use super::Profile;
+use crate::chart;
 use crate::system::dns_names;
 use crate::system::parse_error::ParseError;
+
+pub(super) const SERVICE_NAME: &str = "a Service name that ends in `-external`";
 
 const IP_PATTERN: &str = concat!(
     r"^((25[0-5]|2[0-4]\d|1?\d?\d)(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}",
@@ -171,6 +175,12 @@ pub fn ip(text: &str) -> Result<IpAddr, ParseError> {
     text.parse().map_err(|_| ParseError("an IP address such as 192.168.1.39".to_owned()))
 }
 
+/// Parses the name of an external Service. The suffix keeps it apart from the chart's Services.
+pub(super) fn service_name(text: &str) -> Result<String, ParseError> {
+    let is_valid = dns_names::is_dns_label(text) && text.ends_with("-external");
+    is_valid.then(|| text.to_owned()).ok_or_else(|| ParseError(SERVICE_NAME.to_owned()))
+}
+
 /// Validates an annotation key: an optional DNS prefix and slash, then a name of up to 63
 /// characters.
 ///
@@ -222,6 +232,12 @@ pub struct Exposure {
     }))]
     #[schemars(extend("default" = {}, "examples" = [{"metallb.io/address-pool": "inside"}]))]
     pub annotations: BTreeMap<String, String>,
+
+    /// The Service's name. `migrate --retire` sets it when the release inherits another one's
+    /// Service. Changing it creates a second Service. Default: `RELEASE-external`.
+    #[schemars(pattern("^[a-z0-9][a-z0-9-]*-external$"))]
+    #[schemars(extend("examples" = ["prodmq-external"]))]
+    pub name: Option<String>,
 }
 
 impl Default for Exposure {
@@ -232,6 +248,7 @@ impl Default for Exposure {
             ports: vec![ExposedPort::AMQP],
             source_ranges: Vec::new(),
             annotations: BTreeMap::new(),
+            name: None,
         }
     }
 }
@@ -255,6 +272,21 @@ impl Exposure {
     /// Returns the default, but with the TLS port.
     pub(crate) fn with_tls() -> Self {
         Self { ports: vec![ExposedPort::AMQPS], ..Self::default() }
+    }
+
+    /// Returns the section as a profile would have it.
+    pub(crate) fn to_section(&self) -> Value {
+        let ports: Vec<&str> = self.ports.iter().map(|port| port.name()).collect();
+        let ranges: Vec<&str> = self.source_ranges.iter().map(|range| range.0.as_str()).collect();
+        let fields = [
+            ("name", json!(self.name)),
+            ("type", json!(self.kind.name())),
+            ("ip", json!(self.ip)),
+            ("ports", json!(ports)),
+            ("sourceRanges", json!(ranges)),
+            ("annotations", json!(self.annotations)),
+        ];
+        fields.into_iter().filter(|(_, value)| !chart::is_empty(value)).collect()
     }
 
     /// Returns a field that is set even though it requires a load balancer and there is none.

@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) const LDAP: &str = "rabbitmq_auth_backend_ldap";
+
 pub(crate) struct Plugin {
     pub(crate) name: &'static str,
     /// The plugins that start along with this one.

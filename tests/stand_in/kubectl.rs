@@ -19,6 +19,7 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     Some(match &call.words()[..] {
         ["version", ..] => Reply::success(VERSION),
         ["get", "controllerrevisions", ..] => revisions(cluster),
+        ["get", "endpointslices", "--selector", selector, ..] => endpoints(cluster, selector),
         ["get", words @ ..] => get(cluster, call, words),
         ["logs", ..] => logs::answer(cluster, call),
         ["exec", ..] => broker::answer(cluster, call)?,
@@ -50,6 +51,10 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
             label_selected(cluster, kinds, selector, edits)
         }
         ["label", object, labels @ ..] => label(cluster, object, labels),
+        ["uncordon", node] => clear_node_field(cluster, node, "unschedulable"),
+        ["taint", "node", node, taint] if taint.ends_with('-') => {
+            clear_node_field(cluster, node, "taints")
+        }
         ["wait", ..] => Reply::default(),
         _ => return None,
     })
@@ -70,6 +75,18 @@ pub(crate) fn keep_revisions(cluster: &Cluster) {
 fn revisions(cluster: &Cluster) -> Reply {
     let revisions = cluster.in_world("revisions").unwrap_or_default();
     Reply::success(format!(r#"{{"items":[{}]}}"#, revisions.trim_end().replace('\n', ",")))
+}
+
+/// Test pods have no labels, so a Service leads to those that are named after its release.
+fn endpoints(cluster: &Cluster, selector: &str) -> Reply {
+    let name = selector.rsplit('=').next().unwrap();
+    let service = cluster.json(&format!("service.{name}")).unwrap_or_default();
+    let release = service["spec"]["selector"]["app.kubernetes.io/instance"].as_str();
+
+    let pods = pods_of(cluster, "cluster", release.unwrap_or_default()).into_iter();
+    let endpoints: Value =
+        pods.map(|(_, file)| json!({"targetRef": {"name": file["pod.".len()..]}})).collect();
+    Reply::success(json!({"items": [{"endpoints": endpoints}]}).to_string())
 }
 
 /// Gets an object by name, or all objects of a kind, as a List.
@@ -278,6 +295,11 @@ fn label(cluster: &Cluster, object: &str, labels: &[&str]) -> Reply {
     Reply::default()
 }
 
+fn clear_node_field(cluster: &Cluster, node: &str, field: &str) -> Reply {
+    cluster.change(&format!("node.{node}"), |node| node.spec[field] = Value::Null);
+    Reply::default()
+}
+
 /// Suspends or resumes an Argo CD or Flux object, such as `applications.argoproj.io/shop`.
 fn patch_custom_resource(cluster: &Cluster, call: &Call, object: &str) -> Reply {
     let file = object.replace('/', ".");
@@ -352,6 +374,12 @@ fn patch(cluster: &Cluster, call: &Call, kind: &str, names: &[&str]) -> Reply {
                 };
             });
         }
+        if kind == "service" && name.ends_with("-external") {
+            cluster.change_json(&format!("service.{name}"), |service| {
+                merge_at(service, &patch, "/metadata/labels");
+                merge_at(service, &patch, "/spec/selector");
+            });
+        }
         for field in ["publishNotReadyAddresses", "resources"] {
             if let Some(value) = patch["spec"].get(field) {
                 cluster
@@ -360,6 +388,16 @@ fn patch(cluster: &Cluster, call: &Call, kind: &str, names: &[&str]) -> Reply {
         }
     }
     Reply::default()
+}
+
+/// Applies one mapping of a merge patch.
+fn merge_at(object: &mut Value, patch: &Value, pointer: &str) {
+    if let Some(Value::Object(entries)) = patch.pointer(pointer)
+        && let Some(Value::Object(map)) = object.pointer_mut(pointer)
+    {
+        map.extend(entries.clone());
+        map.retain(|_, value| !value.is_null());
+    }
 }
 
 /// The ordinal and file of each of a StatefulSet's pods, in the `cluster` or `chart` directory.

@@ -40,7 +40,8 @@ impl Export<'_> {
 
         let no_state = ClusterState::default();
         let state = self.state.as_ref().unwrap_or(&no_state);
-        let declared = self.release.profile.expose.as_ref()?;
+        let declared = self.release.profile.expose.as_ref();
+        let declared = declared.filter(|_| state.external_owner.is_none())?;
         Some(exposure::manifest(&ExposeInput::new(self.release, state, declared)))
     }
 

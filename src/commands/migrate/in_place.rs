@@ -21,6 +21,7 @@ use crate::live::{Live, credentials};
 use crate::operations::chart_switch::planner::{self, SwitchInput};
 use crate::operations::chart_switch::way_back::OldRevision;
 use crate::operations::chart_switch::{Switch, checks, dependents, preconditions};
+use crate::operations::deploy::direct_way;
 use crate::operations::deploy::omission::{Omission, Omissions};
 use crate::operations::migration::{fetch_inventory, ready_endpoint};
 use crate::operations::profile_file::switch_draft;
@@ -28,7 +29,7 @@ use crate::profile::{self, InvalidProfile, Profile, Release};
 use crate::rabbitmq::service_level::Intended;
 use crate::system::input_file;
 use crate::system::secret::SecretStore;
-use crate::text::{Subcommand, mqctl};
+use crate::text::{Subcommand, mqctl, text};
 
 /// Whether the built-in chart can take on this release's names and volumes.
 pub(super) fn supports(profile: &Profile) -> bool {
@@ -112,6 +113,10 @@ pub(super) fn run(context: &Context, release: &Release) -> Result<ExitCode> {
         let source = format!("From {}; delete that file to start over", draft.display());
         plan.notes.explanations.push(("Profile", source));
     }
+    if !is_resumed {
+        let offer = direct_way::offer(context, live.release(), &live, &record.version, None);
+        plan.notes.explanations.extend(offer.map(|offer| ("Alternative", offer.to_string())));
+    }
     if !is_resumed && context.globals.dry_run {
         let checks = "A real run first compares a trial broker with yours, and tests the volumes";
         plan.notes.explanations.push(("Checks", checks.to_owned()));
@@ -133,7 +138,11 @@ fn describe_old_brokers(context: &Context, live: &Live) -> Result<ChartSwitch> {
         intended: Intended::default(),
     };
     ensure!(record.is_valid(), "the brokers reported an unusable version or plugin name");
-    preconditions::require_recent(live, &record.version)?;
+    preconditions::require_recent(live, &record.version).map_err(|mut failure| {
+        let offer = direct_way::offer(context, live.release(), live, &record.version, None);
+        failure.hints.extend(offer.map(|offer| text!["or, ", offer]));
+        failure
+    })?;
     Ok(record)
 }
 

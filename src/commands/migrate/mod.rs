@@ -15,7 +15,7 @@ use crate::helm;
 use crate::helm::manifest_diff::{is_kept, object_name};
 use crate::kube::objects;
 use crate::kube::objects::manifest::Manifest;
-use crate::live::state::{ClusterState, Unfinished, helm_records};
+use crate::live::state::{Unfinished, helm_records};
 use crate::live::{Live, discovery};
 use crate::operations::definitions::compare::{Broker, fetch_cut_offs};
 use crate::operations::definitions::{backup, export_first};
@@ -23,10 +23,11 @@ use crate::operations::deploy::request::{DeployCommand, Mode, OptIns};
 use crate::operations::deploy::{preconditions, prepare};
 use crate::operations::expose::open_users;
 use crate::operations::lifecycle::{self, delete, stop};
+use crate::operations::migration::external_service::Handover;
 use crate::operations::migration::planner::{self, MigrationInput, RetirementCheck};
 use crate::operations::migration::transfer::{TransferCheck, TransferStage};
 use crate::operations::migration::{
-    endpoint, fetch_inventory, is_half_stopped, is_rerouted, ready_endpoint, services,
+    endpoint, fetch_inventory, is_half_stopped, is_rerouted, ready_endpoint, services, stranded,
 };
 use crate::operations::profile_file::create::read_files;
 use crate::profile::{Profile, Release, listeners};
@@ -90,8 +91,8 @@ pub struct MigrateArgs {
     pub queues: Option<String>,
     /// Uninstall the old release if it has no messages or clients left
     ///
-    /// Its volumes, Secret and profile are kept, and its client Service is pointed to the new
-    /// brokers. A release without a profile is only stopped.
+    /// Its volumes, Secret and profile are kept, and its client Service and external Service are
+    /// pointed to the new brokers. A release without a profile is only stopped.
     #[arg(long)]
     pub retire: bool,
 }
@@ -232,6 +233,8 @@ fn side_by_side(
 
     let is_fresh = old.state.migration().is_none() && !profile.uses_operator();
     let way_in_place = if is_fresh { way_in_place(context, &old) } else { None };
+    let keeps_version = new.draft.is_some() && args.image_tag.is_none();
+    let direct_way = keeps_version.then(|| old.direct_way(context)).flatten();
 
     let mut plan = planner::migrate(MigrationInput {
         purpose: old.import_purpose(),
@@ -260,6 +263,7 @@ fn side_by_side(
         return Err(refusal.into());
     }
 
+    plan.notes.explanations.extend(direct_way.map(|offer| ("Alternative", offer.to_string())));
     plan.warnings.extend(new.warnings.iter().map(Text::from));
     plan.warnings.extend(user_warnings);
     if !has_no_profile {
@@ -348,7 +352,7 @@ fn plan_shutdown(context: &Context, release: &Release) -> Result<(Plan, Live)> {
 fn plan_checked_retirement(
     context: &Context,
     release: &Release,
-    state: &ClusterState,
+    state: &Live,
     new_profile: Profile,
     mut deletion: Plan,
 ) -> Result<Plan> {
@@ -377,7 +381,12 @@ fn plan_checked_retirement(
             Some(&new_release),
             &mut deletion,
         )?);
-        services.extend(services::keep_external(release, state));
+    }
+    let mut external = Handover::plan(context, state, &new_release)?;
+    services.append(&mut external.steps);
+    deletion.warnings.append(&mut external.warnings);
+    if !deletion.steps.is_empty() {
+        deletion.warnings.extend(stranded::warnings(context, state, &new_release)?);
     }
 
     // Brokers that keep running would compete with the new ones for the links' messages.
@@ -392,6 +401,7 @@ fn plan_checked_retirement(
 
     let check = RetirementCheck { transfer, old: &old, new: &new, services, links };
     let mut plan = planner::retire(deletion, &release.profile, Some(&check));
+    plan.next_steps.extend(external.next_steps);
     plan.next_steps.extend(links_reminder);
     plan.next_steps.extend(ingress_reminder);
     Ok(plan)

@@ -11,8 +11,10 @@ use super::{MigrateArgs, SourceRelease, queues, without_profile};
 use crate::chart::ChartRequest;
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
+use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::{self, CredentialOrigin, ResolvedCredentials};
+use crate::live::refusals::refusal;
 use crate::live::state::volume_settings::INITIAL_QUEUE_TYPE;
 use crate::operations::migration::new_profile::{load_existing, profile_path};
 use crate::profile::discovered::next_release_name;
@@ -20,7 +22,9 @@ use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraf
 use crate::profile::helm::chart_change;
 use crate::profile::listeners::Listeners;
 use crate::profile::{self, Profile, Release};
+use crate::rabbitmq::plugins::LDAP;
 use crate::rabbitmq::shovels;
+use crate::rabbitmq::versions::{OLDEST_TESTED, Series};
 use crate::system::dns_names::ReleaseName;
 use crate::system::secret::SecretKind;
 use crate::system::yaml;
@@ -74,6 +78,7 @@ impl NewRelease {
             return Self::from_existing(context, old_profile, existing, &name);
         }
 
+        require_recent(context, old, &first_draft)?;
         let translation = new_values(old, &first_draft, queues::wants_quorum(args, old));
         require_tls(&translation, &first_draft, old_name)?;
         let draft = draft_profile(args, context, old, &name, &translation)?;
@@ -217,6 +222,9 @@ pub(super) fn new_values(old: &SourceRelease<'_>, new: &Profile, to_quorum: bool
     let mut translation = translate(profile, new);
 
     let mut plugins = chart_change::needed(active);
+    if enables_unused_ldap(profile, &translation) {
+        plugins.retain(|plugin| *plugin != LDAP);
+    }
     for plugin in chart_change::community_plugins(active) {
         if chart_change::keeps_community_plugins(profile, new) {
             plugins.push(plugin);
@@ -240,6 +248,13 @@ pub(super) fn new_values(old: &SourceRelease<'_>, new: &Profile, to_quorum: bool
     without_profile::add_values(&mut translation.values, old);
     translation.warnings.extend(old.live.iter().flat_map(|live| live.warnings.clone()));
     translation
+}
+
+/// Some charts enable the LDAP plugin even if nothing uses it.
+fn enables_unused_ldap(old: &Profile, translation: &Translation) -> bool {
+    let is_enabled = old.values.get("ldap").is_some_and(|ldap| ldap["enabled"] == true);
+    let is_configured = translation.values.values().any(|it| it.to_string().contains("ldap"));
+    old.discovered.is_none() && old.chart.family().is_some() && !is_enabled && !is_configured
 }
 
 /// Loads the new release's profile.
@@ -284,6 +299,18 @@ fn require_another_chart(old: &Profile, new: &Profile) -> Result<()> {
     let side_by_side = mqctl!["migrate", name, "--chart", chart, "--as", new.name]
         .comment("to move to a second release");
     Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).hint(side_by_side).into())
+}
+
+/// Without `--image-tag`, the new release has the old one's version.
+fn require_recent(context: &Context, old: &SourceRelease<'_>, new: &Profile) -> Result<()> {
+    let tag = &new.image.tag;
+    if Series::parse(tag).is_none_or(|series| series >= OLDEST_TESTED) {
+        return Ok(());
+    }
+
+    let message = format!("the new chart needs RabbitMQ {OLDEST_TESTED} or later, not {tag}");
+    let hint = old.direct_way(context).unwrap_or("choose a newer one with --image-tag".into());
+    Err(refusal(ErrorCode::VersionStep, &message).hint(hint).into())
 }
 
 /// Checks that the existing profile uses the same chart and namespace as the draft.

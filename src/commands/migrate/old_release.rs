@@ -14,12 +14,14 @@ use crate::live::credentials::{self, ResolvedCredentials, broker_check};
 use crate::live::observe::{StateQuery, require_permissions};
 use crate::live::state::ClusterState;
 use crate::operations::definitions::backup;
+use crate::operations::deploy::direct_way;
 use crate::operations::migration::transfer::ClusterEndpoint;
 use crate::operations::migration::{fetch_inventory, ready_endpoint};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::users::GUEST;
 use crate::system::secret::SecretKind;
+use crate::text::Text;
 
 /// The permissions that a migration needs for the old release.
 const PERMISSIONS: [Permission; 2] =
@@ -101,6 +103,11 @@ impl<'a> SourceRelease<'a> {
     pub(super) fn external_service(&self) -> Option<String> {
         let has_service = self.state.external.as_ref().is_some_and(Service::is_managed_by_mqctl);
         has_service.then(|| self.release.names.external_service.clone())
+    }
+
+    /// The migration to the default version, if the brokers are far behind that.
+    pub(super) fn direct_way(&self, context: &Context) -> Option<Text> {
+        direct_way::offer(context, self.release, &self.state, &self.inventory.version, None)
     }
 
     /// Returns the definitions to import into the new release.

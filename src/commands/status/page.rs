@@ -279,6 +279,9 @@ impl StatusReport<'_> {
 
         if let Some(service) = self.external_service() {
             facts.push(fact("exposed", external_service::describe(service, &self.state.nodes)));
+        } else if let Some(owner) = &self.state.external_owner {
+            let name = &self.release.names.external_service;
+            facts.push(fact("exposed", format!("no; Service {name} belongs to {owner}")));
         } else if profile.expose.is_some() {
             facts.push(fact("exposed", text!["not yet; run ", mqctl!["expose", profile.name]]));
         }

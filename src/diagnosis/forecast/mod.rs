@@ -5,6 +5,7 @@
 pub mod compatibility;
 pub(crate) mod data_in_pods;
 pub(crate) mod dead_values;
+pub(crate) mod direct_way;
 pub mod drift;
 pub(crate) mod edited_chart;
 pub(crate) mod first_user;

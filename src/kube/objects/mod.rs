@@ -22,6 +22,7 @@ pub use volume_claim::VolumeClaim;
 mod config;
 pub mod container;
 pub mod disruption_budget;
+pub(crate) mod endpoint_slice;
 mod event;
 pub(crate) mod ingress;
 pub(crate) mod job;
@@ -43,6 +44,7 @@ pub mod secret_use;
 pub(crate) mod selector;
 mod service;
 pub mod stateful_set;
+pub(crate) mod storage_class;
 mod volume_claim;
 
 /// The `metadata` of an object. Times are RFC 3339 in UTC.

@@ -194,6 +194,7 @@ impl<'a> StateQuery<'a> {
         let mut seen = BTreeSet::new();
         found.retain(|it| seen.insert([objects::kind(it), objects::name(it)].map(str::to_owned)));
         let mut state = ClusterState::from_objects(&found, names)?;
+        state.set_aside_foreign_service(&target.release);
         require_supported_version(&state)?;
         if let Some(set) = &state.stateful_set {
             require_plausible_size(target, set.replicas)?;
@@ -225,7 +226,7 @@ impl<'a> StateQuery<'a> {
         read.require_readable_except(|kind| {
             OPTIONAL_KINDS.contains(&kind) || tolerated.contains(&kind)
         })?;
-        journal::verify(tools, self.release, &mut state)?;
+        journal::verify(tools, self.release, &mut state);
         Ok(state)
     }
 }

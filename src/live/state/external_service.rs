@@ -7,7 +7,9 @@ use serde::Serialize;
 
 use super::ClusterState;
 use crate::kube::objects::{Service, ServicePort};
+use crate::kube::target::RELEASE;
 use crate::profile::exposure::{ExposedPort, host_port};
+use crate::text::printable::one_line;
 
 /// The annotation that holds a digest of what mqctl last applied. Fields added by other programs
 /// don't affect it.
@@ -117,6 +119,15 @@ impl fmt::Display for ExternalAddress {
 impl ClusterState {
     pub(crate) fn external_address(&self) -> Option<ExternalAddress> {
         ExternalAddress::from_service(self.external.as_ref()?, &self.nodes)
+    }
+
+    /// Keeps every command from treating another release's external Service as this one's.
+    pub(crate) fn set_aside_foreign_service(&mut self, release: &str) {
+        let owner = self.external.as_ref().and_then(|service| service.metadata.label(RELEASE));
+        if let Some(owner) = owner.filter(|owner| *owner != release) {
+            self.external_owner = Some(one_line(owner));
+            self.external = None;
+        }
     }
 }
 

@@ -23,6 +23,7 @@ pub use super::credentials::retired::RetiredSecrets;
 pub use crate::kube::objects::VolumeClaim;
 pub use baseline::Baseline;
 pub(crate) use from_objects::read_secret;
+pub(crate) use given_up::DEPLOY_WITHOUT_PODS;
 pub use owning_profile::ProfileMismatch;
 pub use pod::{BrokerPod, PodState, VolumeNode};
 pub use scaled_to_zero::ScaledToZero;
@@ -82,6 +83,9 @@ pub struct ClusterState {
     pub open_services: Vec<Service>,
     /// The Service with the name of mqctl's external Service, even if another program created it.
     pub external: Option<Service>,
+    /// The other release that this Service belongs to, as after a migration. `external` is then
+    /// `None`.
+    pub external_owner: Option<String>,
     /// The contents of mqctl's own Secret. `None` if it doesn't exist, or once
     /// `credentials::check_against_cluster` has taken them.
     pub secret: Option<SecretStore>,
@@ -132,6 +136,9 @@ pub struct ClusterState {
     /// The helper pods that exist, which only a recovery looks for. They may belong to another
     /// mqctl process that is still running.
     pub helper_pods: Vec<String>,
+    /// The broker pods whose names a helper pod has taken, so that they can't start. Only an
+    /// interrupted install leaves any.
+    pub placeholder_pods: Vec<String>,
     /// Claims left over from a deleted release that used another chart.
     pub former_claims: Vec<String>,
     /// There may be such claims, but the user isn't allowed to look for them.

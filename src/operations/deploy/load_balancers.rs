@@ -14,13 +14,14 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Service;
 use crate::live::state::ClusterState;
 use crate::operations::expose::held_address::HeldAddress;
+use crate::operations::expose::planner::take_back;
 use crate::operations::expose::{networks, ports};
 use crate::operations::profile_file::edit;
 use crate::profile::exposure::SourceRange;
 use crate::profile::{self, Release};
 use crate::system::yaml;
-use crate::text::Text;
 use crate::text::printable::one_line;
+use crate::text::{Text, text};
 
 /// What the profile has to say before a Service can be opened.
 enum Undecided {
@@ -30,9 +31,20 @@ enum Undecided {
 }
 
 /// Returns a warning if the plan has to go on without the external Service, because the brokers
-/// need it now.
+/// need it now, or another release has it.
 pub(super) fn postponement(context: &Context, request: &ChangeRequest<'_>) -> Option<Text> {
     let ChangeRequest { release, state, .. } = *request;
+    if let Some(owner) = &state.external_owner
+        && release.profile.expose.is_some()
+    {
+        let service = &release.names.external_service;
+        return Some(text![
+            format!("Service `{service}` belongs to `{owner}`, so it stays as it is; "),
+            "to take it back: ",
+            take_back(release)
+        ]);
+    }
+
     if !state.is_outage() || has_predecessor(context, request) {
         return None;
     }
@@ -91,6 +103,9 @@ fn has_predecessor(context: &Context, request: &ChangeRequest<'_>) -> bool {
 
 fn in_own_service(release: &Release, state: &ClusterState) -> Option<Undecided> {
     let profile = &release.profile;
+    if state.external_owner.is_some() {
+        return None;
+    }
     if state.external.is_none() && profile.has_ambiguous_ports() {
         return Some(Undecided::Ports);
     }

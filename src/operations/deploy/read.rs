@@ -366,7 +366,7 @@ fn check_open_users(
     let is_exposed_by_chart = manifest::all_among::<Service>(objects).map_or(true, |services| {
         services.iter().any(|it| matches!(it.service_type(), "NodePort" | "LoadBalancer"))
     });
-    let adds_external_service = release.profile.expose.is_some() && state.external.is_none();
+    let adds_external_service = change.expose_input().is_some() && state.external.is_none();
 
     if state.stateful_set.is_none() || !(is_exposed_by_chart || adds_external_service) {
         return Ok(None);

@@ -113,9 +113,10 @@ impl ChangeRequest<'_> {
         chart_values(&self.release.profile, self.state)
     }
 
-    /// The input for the external Service, if the profile wants one.
+    /// The input for the external Service, if the profile wants one and no other release has it.
     pub(super) fn expose_input(&self) -> Option<ExposeInput<'_>> {
-        let exposure = self.release.profile.expose.as_ref()?;
+        let exposure = self.release.profile.expose.as_ref();
+        let exposure = exposure.filter(|_| self.state.external_owner.is_none())?;
         let input = ExposeInput::new(self.release, self.state, exposure);
         Some(ExposeInput { timeout: self.address_timeout, ..input })
     }

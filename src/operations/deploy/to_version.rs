@@ -2,10 +2,9 @@
 
 use anyhow::Result;
 
-use super::local_credentials;
 use super::prepare::{self, PreparedPlan};
 use super::request::{Mode, OptIns};
-use super::upgrade_path;
+use super::{direct_way, local_credentials, upgrade_path};
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
@@ -13,7 +12,7 @@ use crate::live::Live;
 use crate::live::observe::StateQuery;
 use crate::operations::profile_file::edit;
 use crate::profile::{self, Profile};
-use crate::text::Text;
+use crate::text::{Text, text};
 
 /// Plans the upgrade as if the profile had this version, and adds the step that writes it there.
 pub(crate) fn prepare(
@@ -28,7 +27,14 @@ pub(crate) fn prepare(
 
     let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
     let mut release = state.with_installed_version(&release);
-    let tag = upgrade_path::target_tag(&release.profile, &state, version)?;
+    upgrade_path::requested_series(version)?;
+    let tag =
+        upgrade_path::target_tag(&release.profile, &state, version).map_err(|mut failure| {
+            let running = state.volume_image().unwrap_or_default();
+            let offer = direct_way::offer(context, &release, &state, running, Some(version));
+            failure.hints.extend(offer.map(|offer| text!["or, ", offer]));
+            failure
+        })?;
     let edit = set_tag(context, &mut release.profile, &tag)?;
 
     let local = local_credentials::read(context, &release.profile)?;

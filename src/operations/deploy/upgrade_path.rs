@@ -96,9 +96,9 @@ pub(super) fn require_published(
 
     // The official image doesn't have Bitnami's tag suffixes.
     let version = to.strip_suffix(after_version(to)).unwrap_or(to);
+    let steps = switch.then(Fix::operation(mqctl!["upgrade", profile.name, "--to", version]));
     Err(refusal(ErrorCode::VersionStep, &message)
-        .hint(text!["switch to the official image first: ", &switch])
-        .hint(text!["then upgrade: ", mqctl!["upgrade", profile.name, "--to", version]]))
+        .hint(text!["switch to the official image, then upgrade: ", &steps]))
 }
 
 /// Adds a second way forward to a request for a tag that may not exist.

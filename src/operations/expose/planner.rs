@@ -9,6 +9,7 @@ use crate::diagnosis::forecast::drift::exposure::{
     ExposeInput, differences, is_exposed, manifest, ranges,
 };
 use crate::engine::{Plan, Step, Verb};
+use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
@@ -18,7 +19,7 @@ use crate::profile::Release;
 use crate::profile::exposure::Exposure;
 use crate::system::process::StdinPart;
 use crate::system::units::format_duration;
-use crate::text::{Text, mqctl, text};
+use crate::text::{Command, Text, mqctl, text};
 
 /// Plans the external Service and the wait for its address. The plan is empty if the existing
 /// Service matches and has an address.
@@ -37,6 +38,9 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
     require_brokers(profile, state)?;
+    if let Some(owner) = &state.external_owner {
+        return Err(belongs_to_another(release, owner).into());
+    }
 
     let mut steps = Vec::new();
     if let Some(mut step) = apply(input) {
@@ -79,6 +83,23 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
         timeout,
         ..Plan::new("expose", release, state, steps)
     })
+}
+
+fn belongs_to_another(release: &Release, owner: &str) -> Failure {
+    let message = format!("Service `{}` belongs to `{owner}`", release.names.external_service);
+    let other_name = format!("expose: {{name: {}-2-external}}", release.name());
+    Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(take_back(release).comment("takes its address and its clients back"))
+        .hint(Text::setting(other_name).comment("in the profile, for a second Service"))
+        .code(ErrorCode::Ownership)
+}
+
+/// The commands that return the external Service to a release that has handed it over.
+pub(crate) fn take_back(release: &Release) -> Command {
+    let Release { profile, target, names } = release;
+    let service = Kind::Service.named(&names.external_service).to_string();
+    let label = target.kubectl(&["label", &service, "--overwrite", &target.own_selector()]);
+    label.and(&mqctl!["expose", profile.name])
 }
 
 /// Plans the deletion of the external Service.

@@ -34,23 +34,25 @@ pub fn delete(live: &Live, purge: bool) -> Result<Plan, Failure> {
     let release = live.release();
     let names = &release.names;
 
+    // A Service that belongs to someone else is left alone, and so is one that the user has pointed
+    // to the release that this one is moving to.
+    let has_service = live.external.as_ref().is_some_and(|service| {
+        let has_moved = live.migration().is_some() && !release.profile.is_selected_by(service);
+        service.is_managed_by_mqctl() && !has_moved
+    });
+
     let mut steps = shut_down(live, if purge { &Shutdown::Purge } else { &Shutdown::Uninstall })?;
     if purge {
         steps.extend(removal::purge(live, uninstall(live)));
-        steps.extend(expose::planner::delete_service(release, live));
+        steps.extend(expose::planner::delete_service(release, live).filter(|_| has_service));
         steps.extend(delete_secret(release, live));
         steps.extend(delete_certificate(release, live));
     } else if live.release.is_present() {
         steps.push(removal::uninstall(live, uninstall(live))?);
     }
 
-    // A Service that belongs to someone else is left alone.
-    let and_service = match &live.external {
-        Some(service) if service.is_managed_by_mqctl() => {
-            format!(", Service {}", names.external_service)
-        }
-        _ => String::new(),
-    };
+    let and_service =
+        if has_service { format!(", Service {}", names.external_service) } else { String::new() };
     let no_change = match live.claims.len() {
         0 => "nothing to delete".to_owned(),
         kept => {
@@ -146,6 +148,8 @@ fn after_delete(release: &Release, state: &ClusterState, and_service: &str) -> V
         _ => format!("volumes {}, ", claims.join(", ")),
     };
 
+    // A retirement hands the Service over.
+    let and_service = if state.migration().is_some() { "" } else { and_service };
     let mut lines = vec![
         format!("Kept {volumes}Secret {}{and_service} and the profile.", release.names.secret)
             .into(),

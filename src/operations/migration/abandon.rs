@@ -14,6 +14,7 @@ use crate::helm::HelmRelease;
 use crate::live::Live;
 use crate::live::journal::Migration;
 use crate::live::refusals::refusal;
+use crate::operations::expose::planner::take_back;
 use crate::rabbitmq::inventory::{self, ClusterInventory};
 use crate::rabbitmq::shovels::{self, Shovel};
 use crate::text::plurals::{count, named};
@@ -46,6 +47,7 @@ pub(crate) fn plan(context: &Context, live: &Live, mark: &Migration) -> Result<P
 
     let mut steps = Vec::new();
     let mut warnings = Vec::from_iter(rerouted_warning(live));
+    warnings.extend(handed_over_warning(live));
     match &new {
         Some(Side { endpoint, inventory }) if !inventory.shovels.is_empty() => {
             let step = Step::changes(Verb::DELETE, "the shovels", "");
@@ -135,6 +137,16 @@ fn rerouted_warning(live: &Live) -> Option<Text> {
             target.kubectl(&["set", "selector", "service", service, &target.broker_selector])
         ]
     })
+}
+
+/// A retirement was interrupted. The Service stays with the new release, which has the messages.
+pub(crate) fn handed_over_warning(live: &Live) -> Option<Text> {
+    live.migration()?;
+    let (service, owner) = (&live.names().external_service, live.external_owner.as_ref()?);
+    Some(text![
+        format!("Service {service} now belongs to {owner}. To take it back: "),
+        take_back(live.release())
+    ])
 }
 
 /// Counts each release's messages once they've stopped moving.

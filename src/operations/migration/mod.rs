@@ -18,10 +18,12 @@ use crate::text::{mqctl, text};
 use transfer::ClusterEndpoint;
 
 pub(crate) mod abandon;
+pub(crate) mod external_service;
 pub(crate) mod new_profile;
 pub mod planner;
 mod selection;
 pub(crate) mod services;
+pub(crate) mod stranded;
 pub mod transfer;
 
 const AMQP_PORT: u16 = 5672;

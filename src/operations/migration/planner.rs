@@ -387,8 +387,8 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
     }
     if let Some(service) = input.external {
         let line = format!(
-            "clients reach {old} through Service {service}; to give {new} an address, run {}",
-            mqctl!["expose", new]
+            "--retire points Service {service} to {new}, with the same address; until then, its \
+             clients stay on {old}"
         );
         lines.push(("External", line));
     }

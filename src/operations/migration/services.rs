@@ -3,8 +3,6 @@
 //! A kept Service belongs to neither release. Otherwise, reinstalling the old one would silently
 //! send the clients back to it.
 
-use std::collections::BTreeMap;
-
 use anyhow::Result;
 use serde_json::{Map, Value, json};
 
@@ -69,7 +67,8 @@ pub(crate) fn keep(
         let is_own = belongs_to_release(&object, target);
         let spare = SpareService { name: name.clone(), revision: revision(state) };
 
-        if service.spec.selector != original.spec.selector && leads_elsewhere(&service, old) {
+        if service.spec.selector != original.spec.selector && !old.profile.is_selected_by(&service)
+        {
             if !can_keep {
                 return Err(cannot_keep(old, name));
             }
@@ -93,25 +92,19 @@ fn revision(state: &ClusterState) -> String {
     state.release.get().map(|release| release.revision.clone()).unwrap_or_default()
 }
 
-/// Gives up mqctl's own Service if the user has pointed it elsewhere. Helm wouldn't delete it, but the
-/// purge that usually follows a retirement would.
-pub(crate) fn keep_external(old: &Release, state: &ClusterState) -> Option<Step> {
-    let service = state.external.as_ref()?;
-    let name = &service.metadata.name;
-
-    (service.is_managed_by_mqctl() && leads_elsewhere(service, old))
-        .then(|| announce(old, name).run(disown(&old.target, name, &json!({}))))
+/// Gives up mqctl's own Service, which the user has pointed elsewhere. Helm wouldn't delete it, but
+/// the purge that usually follows a retirement would.
+pub(super) fn give_up(old: &Release, service: &str) -> Step {
+    announce(old, service).run(disown(&old.target, service, &json!({})))
 }
 
-/// A Service without a selector has hand-written endpoints, or is an alias for another one.
-fn leads_elsewhere(service: &Service, old: &Release) -> bool {
-    let labels = pod_labels(old);
-    let selector = &service.spec.selector;
-    selector.is_empty() || selector.iter().any(|(key, value)| labels.get(key) != Some(value))
-}
-
-fn pod_labels(release: &Release) -> BTreeMap<String, String> {
-    objects::parse(&release.profile.pod_labels()).unwrap_or_default()
+/// The merge patch that makes a Service's selector match the release's brokers.
+pub(super) fn selector_patch(service: &Service, release: &Release) -> Map<String, Value> {
+    // A merge patch only removes the keys that it sets to null.
+    let mut selector: Map<String, Value> =
+        service.spec.selector.keys().map(|key| (key.clone(), Value::Null)).collect();
+    selector.extend(release.profile.pod_labels().as_object().cloned().unwrap_or_default());
+    selector
 }
 
 fn announce(old: &Release, service: &str) -> Step {
@@ -188,11 +181,7 @@ impl<'a> Handover<'a> {
             }
         }
 
-        // A merge patch only removes the keys that it sets to null.
-        let mut selector: Map<String, Value> =
-            service.spec.selector.keys().map(|key| (key.clone(), Value::Null)).collect();
-        selector.extend(pod_labels(self.new).into_iter().map(|(key, value)| (key, value.into())));
-
+        let selector = selector_patch(service, self.new);
         let (name, new) = (&service.metadata.name, self.new.name());
         let mut effects = Vec::new();
         if !dropped.is_empty() {

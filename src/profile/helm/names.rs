@@ -7,6 +7,7 @@ use crate::chart::version::{VersionRange, from};
 use crate::chart::{
     CONTAINER, ChartFamily, ChartRef, ExternalChart, RenderedNames, ResourceNames, find_in,
 };
+use crate::kube::objects::Service;
 use crate::profile::Profile;
 
 /// The official image's user ID. Helper pods use it if the StatefulSet doesn't set a user.
@@ -26,12 +27,13 @@ impl Profile {
             None => builtin::user(self).unwrap_or(OFFICIAL_USER),
         };
 
+        let inherited = self.expose.as_ref().and_then(|exposure| exposure.name.clone());
         let mut names = ResourceNames {
             pods: numbered(&chart.stateful_set),
             claims: numbered(&format!("{}-{}", chart.claim_template, chart.stateful_set)),
             services: vec![chart.client_service, chart.headless_service],
             stateful_set: chart.stateful_set,
-            external_service: format!("{release}-external"),
+            external_service: inherited.unwrap_or_else(|| format!("{release}-external")),
             lease: format!("{release}-mqctl"),
             secret: format!("{release}-mqctl-credentials"),
             secret_values: format!("{release}-mqctl-values"),
@@ -69,6 +71,13 @@ impl Profile {
     /// The labels that uniquely identify the release's broker pods.
     pub fn pod_labels(&self) -> Value {
         self.chart_names().pod_labels
+    }
+
+    /// Whether the Service selects the brokers, going by those labels. One without a selector has
+    /// hand-written endpoints, or is an alias for another one.
+    pub(crate) fn is_selected_by(&self, service: &Service) -> bool {
+        let (labels, selector) = (self.pod_labels(), &service.spec.selector);
+        !selector.is_empty() && selector.iter().all(|(key, value)| labels[key] == value.as_str())
     }
 
     /// The label selector for the broker pods.

@@ -13,6 +13,7 @@ use crate::system::yaml::sanitize;
 pub(super) fn read(top: &Section<'_>, errors: &mut Diagnostics) -> Option<Exposure> {
     const TYPE: Expected<'_> = Expected::Form("LoadBalancer or NodePort");
     const IP: Expected<'_> = Expected::Form("an IP address such as 192.168.1.39");
+    const NAME: Expected<'_> = Expected::Form(exposure::SERVICE_NAME);
 
     let section = top.section::<Exposure>("expose", errors);
     section.map?;
@@ -25,6 +26,7 @@ pub(super) fn read(top: &Section<'_>, errors: &mut Diagnostics) -> Option<Exposu
         ports: read_ports(&section, errors).unwrap_or(default.ports),
         source_ranges: read_source_ranges(&section, errors),
         annotations: read_annotations(&section, errors),
+        name: section.parsed("name", NAME, exposure::service_name, errors),
     };
 
     if let Some(key) = exposure.load_balancer_only_field() {

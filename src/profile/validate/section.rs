@@ -334,6 +334,7 @@ mod tests {
 
     #[test]
     fn lists_keys_in_the_order_of_the_fields() {
-        assert_eq!(keys_of::<Exposure>(), ["type", "ip", "ports", "sourceRanges", "annotations"]);
+        let keys = ["type", "ip", "ports", "sourceRanges", "annotations", "name"];
+        assert_eq!(keys_of::<Exposure>(), keys);
     }
 }

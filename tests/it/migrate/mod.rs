@@ -1,6 +1,8 @@
 //! `mqctl migrate`: the plan, moving messages, blockers and retiring the old release.
 
 mod consumers;
+mod direct_way;
+mod external_service;
 mod in_place;
 mod queues;
 mod rejected;

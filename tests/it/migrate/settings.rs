@@ -1,14 +1,18 @@
 //! Which settings carry over to the built-in chart, and which ones the plan warns about instead.
 
+use std::path::Path;
+
 use insta::assert_snapshot;
+use mqctl::commands::migrate::translate::translate;
 use serde_json::{Value, json};
 
 use super::warnings;
 use crate::fixtures::charts::{external_release, use_external_chart};
+use crate::fixtures::cluster::edit_object;
 use crate::fixtures::commands::MIGRATE;
 use crate::fixtures::credentials::store_certificate;
 use crate::fixtures::migrations::{MIGRATED_QUEUES, inventory, prepare_migration};
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
 
 fn leaving(family: &str, version: &str, values: &str) -> World {
     let world = World::installed();
@@ -75,6 +79,51 @@ fn enables_official_plugins_and_names_downloaded_ones() {
       - rabbitmq_mqtt
       - rabbitmq_shovel
     ");
+}
+
+#[test]
+fn leaves_out_what_only_the_old_chart_or_version_needed() {
+    for (lines, has_ldap) in [("heartbeat = 30", false), ("auth_backends.1 = ldap", true)] {
+        let values = format!(r#"extraConfiguration: "{lines}\nmqtt.default_user = sensor""#);
+        let world = leaving("bitnami", "16.0.16", &values);
+        edit_object(&world, "inventory.prodmq", |old| {
+            old["plugins"] = json!(["rabbitmq_auth_backend_ldap"]);
+        });
+
+        let page = translated(&world);
+        assert_eq!(page.contains("- rabbitmq_auth_backend_ldap"), has_ldap, "{page}");
+        assert!(page.contains("`mqtt.default_user`: the new RabbitMQ version"), "{page}");
+        assert!(page.contains(lines) && !page.contains("sensor"), "{page}");
+    }
+}
+
+#[test]
+fn a_switched_release_passes_on_only_what_its_clients_need() {
+    let old = "format: 1
+namespace: rabbitmq
+tls: {generate: true, names: [mq.example.com]}
+expose: {ip: 192.168.1.39, ports: [amqps]}
+values:
+  selectorLabels: {app: rabbitmq, release: prodmq}
+  nodeNames: full
+  podSecurityContext: {runAsUser: 1001, runAsGroup: null, fsGroup: 1001}
+  extraVolumeMounts: [{name: data, mountPath: /bitnami/rabbitmq/mnesia}]
+  networkPolicy: {clients: [{podSelector: {}}]}
+";
+    let read = |text, file| mqctl::profile::read(text, Path::new(file)).unwrap();
+    let new = translate(&read(old, "prodmq.yaml"), &read(PROFILE, "prodmq-next.yaml"));
+
+    assert_eq!(
+        new.fields,
+        r#"tls: {generate: true, names: ["mq.example.com","192.168.1.39"]}"#.to_owned() + "\n"
+    );
+    assert_eq!(
+        Value::Object(new.values),
+        json!({
+            "networkPolicy": {"clients": [{"podSelector": {}}], "publicPorts": [5671]},
+            "podLabels": {"mqctl/client-of": "prodmq"},
+        })
+    );
 }
 
 #[test]

@@ -39,10 +39,8 @@ fn a_version_past_the_last_free_image_leads_to_migrate() {
     assert_snapshot!(refusal(&world, "upgrade", "4.3"), @"
     $ mqctl upgrade prodmq --to 4.3   [exit 78]
     error: `bitnamilegacy/rabbitmq` has no 4.3, because Bitnami's free images ended at RabbitMQ 4.1.3; nothing was changed
-    hint: switch to the official image first:
-          mqctl migrate prodmq --chart builtin
-    hint: then upgrade:
-          mqctl upgrade prodmq --to 4.3
+    hint: switch to the official image, then upgrade:
+          mqctl migrate prodmq --chart builtin && mqctl upgrade prodmq --to 4.3
     see: mqctl explain VERSION-STEP
     ");
 

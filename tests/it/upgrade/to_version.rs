@@ -101,6 +101,8 @@ fn shows_all_steps_from_3_10_as_one_plan() {
       Rollback   None, because RabbitMQ can't be downgraded
 
       Path: 3.10.8 → 3.11.28-management → 3.12.14-management → 3.13.7-management → 4.2.9-management → 4.3.8-management
+      Or, to reach 4.3 without 5 upgrades, move the messages to a second release:
+          mqctl migrate prodmq --chart builtin --image-tag 4.3.8-management
 
       No application is known to break.
       Not checked

@@ -54,6 +54,26 @@ impl Translator<'_> {
             self.add("configuration", lines.into());
         }
     }
+
+    /// Takes lines out of the new rabbitmq.conf, and reports them.
+    pub(super) fn remove_settings(
+        &mut self,
+        is_unwanted: impl Fn(&ConfSetting<'_>) -> bool,
+        why: &'static str,
+    ) {
+        let Some(content) = self.values["configuration"].as_str().map(str::to_owned) else {
+            return;
+        };
+
+        let mut kept = String::new();
+        for line in content.split_inclusive('\n') {
+            match conf::setting(line).filter(&is_unwanted) {
+                Some(setting) => self.leave_behind(setting.key, why),
+                None => kept.push_str(line),
+            }
+        }
+        self.values["configuration"] = kept.into();
+    }
 }
 
 /// Volumes and variables aren't carried over, and a broker may not start if it refers to one.

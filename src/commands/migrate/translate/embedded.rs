@@ -1,10 +1,13 @@
 //! Carries values between the built-in chart and its operator variant, which share the same keys.
 
+use serde_json::Value;
+
+use super::table::BITNAMI_DATA_LINK;
 use super::{Translator, keys, table};
 use crate::chart;
 use crate::profile::ports::METRICS_PORT;
 use crate::profile::remove;
-use crate::system::{conf, yaml};
+use crate::system::yaml;
 
 /// Values that tie a release to its own pods and volumes.
 const IDENTITY: [&str; 3] = ["fullnameOverride", "selectorLabels", "storage.mountPath"];
@@ -12,6 +15,8 @@ const IDENTITY: [&str; 3] = ["fullnameOverride", "selectorLabels", "storage.moun
 /// Values that may claim the old Services' addresses, node ports or monitors.
 const OLD_SERVICES: [&str; 4] =
     ["service.headlessAnnotations", "service.labels", "service.ports", "service.spec"];
+
+const BITNAMI_USER: u32 = 1001;
 
 impl Translator<'_> {
     /// Carries all values over, except for those that two releases cannot share.
@@ -24,6 +29,8 @@ impl Translator<'_> {
             );
         }
         self.shared_certificate();
+        self.public_ports();
+        self.remove_switch_values();
 
         for path in IDENTITY {
             self.take(path);
@@ -44,20 +51,47 @@ impl Translator<'_> {
         }
     }
 
+    /// `expose` opens these ports by itself, but the new profile only gets it with the Service.
+    fn public_ports(&mut self) {
+        if self.old.expose.is_some() && self.old.restricts_clients() {
+            let ports = self.old.chart_values()["networkPolicy"]["publicPorts"].clone();
+            chart::set_in(&mut self.rest, &["networkPolicy", "publicPorts"], ports);
+        }
+    }
+
+    /// Leaves out what a switch in place added to suit the previous chart's volumes and image.
+    fn remove_switch_values(&mut self) {
+        if self.old_value("selectorLabels").is_null() {
+            return;
+        }
+
+        self.take("nodeNames");
+        if self.old_value("podSecurityContext.runAsUser") == BITNAMI_USER {
+            for key in ["runAsUser", "runAsGroup", "fsGroup"] {
+                self.take(&format!("podSecurityContext.{key}"));
+            }
+        }
+        if let Some(Value::Array(mut mounts)) = self.take("extraVolumeMounts") {
+            mounts.retain(|mount| mount["mountPath"] != BITNAMI_DATA_LINK);
+            if !mounts.is_empty() {
+                self.add("extraVolumeMounts", mounts.into());
+            }
+        }
+    }
+
     fn shared_certificate(&mut self) {
         if self.old.certificate.is_generated {
             self.take("tls.existingSecret");
-            self.generates_certificate = true;
+
+            // The external address will move to the new brokers, and so will its hostnames.
+            let address = self.old.expose.as_ref().and_then(|exposure| exposure.ip);
+            let mut names = self.old.certificate.names.clone();
+            names.extend(address.map(|ip| ip.to_string()).filter(|ip| !names.contains(ip)));
+            self.certificate_names = Some(names);
+
             let note =
                 "mqctl will generate a new certificate authority, and clients will need its ca.crt";
             self.notes.push(note.to_owned());
-
-            if !self.old.certificate.names.is_empty() {
-                self.leave_behind(
-                    "tls.names",
-                    "add the hostnames that clients will use for the new release",
-                );
-            }
         } else if self.old.tls_secret().is_some() {
             let host = format!("{}.{}.svc", self.release, self.old.namespace);
             self.notes.push(format!(
@@ -67,7 +101,7 @@ impl Translator<'_> {
     }
 
     pub(super) fn remove_operator_managed(&mut self) {
-        self.remove_metrics_port();
+        self.remove_settings(|line| line.key == METRICS_PORT, "the operator manages this");
 
         for path in ["serviceAccount.annotations", "serviceAccount.name", "storage.accessModes"] {
             let Some(values) = self.values.as_object_mut() else { return };
@@ -75,17 +109,6 @@ impl Translator<'_> {
                 remove(values, &keys(path));
                 self.leave_behind(path, "the operator manages this");
             }
-        }
-    }
-
-    fn remove_metrics_port(&mut self) {
-        let Some(text) = self.values["configuration"].as_str() else { return };
-        let is_kept = |line: &&str| conf::setting(line).is_none_or(|it| it.key != METRICS_PORT);
-
-        let kept: String = text.split_inclusive('\n').filter(is_kept).collect();
-        if kept != text {
-            self.values["configuration"] = kept.into();
-            self.leave_behind(METRICS_PORT, "the operator manages this");
         }
     }
 }

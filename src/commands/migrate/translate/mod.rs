@@ -10,6 +10,8 @@ use crate::chart::families::translation::{Rows, Rule};
 use crate::chart::{self, ChartRef};
 use crate::profile::Profile;
 use crate::profile::listeners::Listeners;
+use crate::rabbitmq::habits;
+use crate::rabbitmq::versions::Series;
 use crate::system::secret::references;
 use crate::system::yaml;
 
@@ -67,6 +69,12 @@ pub fn translate(old: &Profile, new: &Profile) -> Translation {
         translator.write_configuration();
     }
 
+    if let Some(series) = Series::parse(&new.image.tag) {
+        translator.remove_settings(
+            |line| habits::removal_of(line.key, line.value, series).is_some(),
+            "the new RabbitMQ version wouldn't start with it",
+        );
+    }
     if new.uses_operator() {
         translator.remove_operator_managed();
     }
@@ -87,7 +95,8 @@ struct Translator<'a> {
     /// The settings that are left behind, grouped by reason.
     left_behind: BTreeMap<&'static str, Vec<String>>,
     notes: Vec<String>,
-    generates_certificate: bool,
+    /// The additional names in the new certificate, if mqctl generates it.
+    certificate_names: Option<Vec<String>>,
 }
 
 impl<'a> Translator<'a> {
@@ -100,7 +109,7 @@ impl<'a> Translator<'a> {
             settings: BTreeMap::new(),
             left_behind: BTreeMap::new(),
             notes: Vec::new(),
-            generates_certificate: false,
+            certificate_names: None,
         }
     }
 
@@ -112,8 +121,10 @@ impl<'a> Translator<'a> {
         if !self.old.expendable_queues.0.is_empty() {
             fields += &format!("expendableQueues: {}\n", json!(self.old.expendable_queues.0));
         }
-        if self.generates_certificate {
-            fields.push_str("tls: {generate: true}\n");
+        match &self.certificate_names {
+            Some(names) if names.is_empty() => fields.push_str("tls: {generate: true}\n"),
+            Some(names) => fields += &format!("tls: {{generate: true, names: {}}}\n", json!(names)),
+            None => {}
         }
 
         let mut warnings = Vec::new();

@@ -7,6 +7,9 @@
 use crate::chart::families::translation::Rows;
 use crate::chart::families::translation::Rule::To;
 
+/// Where Bitnami's image links to the data volume.
+pub(super) const BITNAMI_DATA_LINK: &str = "/bitnami/rabbitmq/mnesia";
+
 /// Values with the same path and meaning in all charts.
 pub(super) const PORTABLE: &[&str] = &[
     "affinity.nodeAffinity",

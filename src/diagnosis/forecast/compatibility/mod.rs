@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 use strum::VariantArray as _;
 
+use super::direct_way::DirectWay;
 use crate::chart::ChartRef;
 use crate::diagnosis::to_quorum;
 use crate::live::applications::Applications;
@@ -49,6 +50,9 @@ pub struct Compatibility {
     /// The commands that take the mirroring out of the policies.
     #[serde(skip)]
     pub(crate) stop_mirroring: Option<Text>,
+    /// The migration that skips the steps, if there are many.
+    #[serde(skip)]
+    direct_way: Option<Text>,
     /// Whether to list every queue instead of the first few.
     #[serde(skip)]
     pub(crate) is_verbose: bool,
@@ -135,7 +139,11 @@ impl Compatibility {
             blockers.extend(configuration.blockers(to.0));
         }
 
+        let is_mirrored = changes.iter().any(|change| change.habit == Habit::Mirroring);
+        let direct_way = DirectWay::find(&release.profile, &oldest.version, steps.last()?);
+
         Some(Self {
+            direct_way: direct_way.map(|way| way.offer(is_mirrored)),
             path: [std::slice::from_ref(&oldest.version), steps].concat(),
             blockers,
             changes,

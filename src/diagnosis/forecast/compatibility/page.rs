@@ -17,6 +17,9 @@ impl Compatibility {
     pub(crate) fn page(&self) -> Page {
         let mut page = Page::new();
         page.labeled(Style::Label, "Path:", one_line(&self.path.join(" → ")));
+        if let Some(offer) = &self.direct_way {
+            page.fact("Or, ", offer);
+        }
 
         if !self.blockers.is_empty() {
             page.blank();

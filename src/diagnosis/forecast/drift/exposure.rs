@@ -69,6 +69,7 @@ impl Exposure {
             ports: live.spec.ports.iter().filter_map(|it| describe_port(it).parse().ok()).collect(),
             source_ranges: ranges.filter_map(|range| range.trim().parse().ok()).collect(),
             annotations: applied_annotations(live),
+            name: None,
         }
     }
 }
@@ -109,7 +110,9 @@ pub(crate) fn differences_from_profile(
     state: &ClusterState,
 ) -> Option<Vec<String>> {
     let exposure = release.profile.expose.as_ref()?;
-    let Some(live) = &state.external else { return Some(Vec::new()) };
+    let Some(live) = &state.external else {
+        return state.external_owner.is_none().then(Vec::new);
+    };
     if !live.is_managed_by_mqctl() {
         return None;
     }

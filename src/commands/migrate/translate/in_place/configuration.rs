@@ -9,7 +9,7 @@ use super::extras::is_configuration;
 use super::{Drafter, NEEDS_OLD_IMAGE};
 use crate::chart;
 use crate::profile::helm::chart_change;
-use crate::rabbitmq::plugins;
+use crate::rabbitmq::plugins::{self, LDAP};
 use crate::system::conf;
 use crate::system::secret::{Secret, references};
 
@@ -40,7 +40,6 @@ const TLS_DEFAULTS: [(&str, &str); 3] = [
     ("ssl_options.verify", "verify_none"),
 ];
 
-const LDAP: &str = "rabbitmq_auth_backend_ldap";
 const MANAGEMENT: &str = "rabbitmq_management";
 const PROMETHEUS: &str = "rabbitmq_prometheus";
 

@@ -6,6 +6,7 @@
 use anyhow::{Context as _, Result};
 use serde_json::{Map, Value, json};
 
+use super::table::BITNAMI_DATA_LINK;
 use super::{REFUSED, is_valid, keys};
 use crate::chart::{self, builtin_contents};
 use crate::kube::objects::{self, VolumeClaim};
@@ -183,7 +184,7 @@ impl Drafter<'_> {
         // Quorum queues from an earlier chart version may still use the image's link to the volume.
         if old.names.volume.ends_with("/.rabbitmq/mnesia") && self.source.version.starts_with("3.")
         {
-            let link = json!([{"name": "data", "mountPath": "/bitnami/rabbitmq/mnesia"}]);
+            let link = json!([{"name": "data", "mountPath": BITNAMI_DATA_LINK}]);
             self.set("values.extraVolumeMounts", link);
         }
 
