@@ -103,6 +103,16 @@ fn copies_the_survivor_and_says_what_it_lacks() {
 }
 
 #[test]
+fn a_scheduled_job_needs_no_profile_for_it() {
+    let world = survivor();
+    world.remove("work/profiles/prodmq.yaml");
+
+    let create = ["backup", "create", "rabbitmq/prodmq", "--yes", "--repository=backups"];
+    let run = world.run_with(("MQCTL_EXPENDABLE_QUEUES", "[]"), &create).assert_exit(0);
+    assert!(run.stdout.contains("lacks prodmq-1, prodmq-2"), "{run}");
+}
+
+#[test]
 fn only_such_a_backup_has_the_newer_format() {
     for (world, format) in [(copyable(), 2), (survivor(), 3)] {
         world.run(&[&CREATE[..], &["--cold"]].concat()).assert_exit(0);
@@ -194,12 +204,9 @@ fn a_restore_starts_the_survivor_first_and_the_others_empty() {
     ");
 
     let step = |title: &str| steps.iter().find(|it| it["title"] == title).unwrap().to_string();
-    assert!(
-        step("Restore prodmq-1's data").contains("reader-1"),
-        "{}",
-        step("Restore prodmq-1's data")
-    );
-    assert!(step("Start prodmq-1").contains("--replicas=2"), "{}", step("Start prodmq-1"));
+    let (restore, start) = (step("Restore prodmq-1's data"), step("Start prodmq-1"));
+    assert!(restore.contains("prodmq-mqctl-reader-1"), "{restore}");
+    assert!(start.contains(" apply ") && start.contains("--replicas 2"), "{start}");
 }
 
 #[test]

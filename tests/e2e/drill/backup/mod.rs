@@ -55,6 +55,9 @@ pub(crate) fn tests() -> Vec<Test> {
         test("a survivor's backup, Khepri", builtin(KHEPRI, 3), survivors::elsewhere)
             .long()
             .on_test_cluster("ipv4"),
+        test("a survivor's backup, Mnesia", builtin(MNESIA, 3), survivors::verified)
+            .long()
+            .on_test_cluster("ipv4"),
         test("a survivor's backup, helper pods", cloud_pirates, survivors::in_place)
             .long()
             .on_test_cluster("ipv4"),

@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use super::{CREATE, RESTORE, mqctl};
+use super::{CREATE, RESTORE, VERIFY, mqctl};
 use crate::drill::ledger::Loss;
 use crate::drill::lost_nodes::give_up;
 use crate::drill::release::Release;
 use crate::harness::findings::until_first;
 use crate::harness::namespace::Namespace;
 use crate::harness::nodes::StrandedVolumes;
-use crate::harness::outage::{assert_no_trace, eval, halt};
+use crate::harness::outage::{BOOT, assert_no_trace, eval, halt, ready};
 use crate::harness::world::{NAME, World};
 
 /// The survivor isn't the first pod, which is the one that would form a new cluster.
@@ -17,14 +17,20 @@ const LOST: [&str; 2] = ["mq-0", "mq-2"];
 const REPOSITORY: [&str; 2] = ["--repository", "backups"];
 
 pub(super) fn elsewhere(release: &mut Release) {
-    lose_two(release);
+    lose_two(release, !release.world.is_on_khepri());
     back_up_and_restore_elsewhere(release, &LOST);
+}
+
+pub(super) fn verified(release: &mut Release) {
+    elsewhere(release);
+    release.world.become_cluster_admin();
+    mqctl(&release.world, &VERIFY, &REPOSITORY).expect(0);
 }
 
 /// The chart has no start gate of its own, and its node names tie the data to the namespace.
 pub(super) fn in_place(release: &mut Release) {
     let Release { world, ledger, .. } = &*release;
-    lose_two(release);
+    lose_two(release, false);
     back_up(world, &LOST);
 
     // An old broker may still be running, and nothing could tell it from its successor.
@@ -61,12 +67,15 @@ pub(in crate::drill) fn back_up_and_restore_elsewhere(release: &Release, lost: &
     assert_eq!(ledger.copied_to(&copy.0).audit(&loss(lost)), [""; 0]);
 }
 
-fn lose_two(release: &Release) {
+fn lose_two(release: &Release, survivor_pauses: bool) {
     let Release { world, ledger, .. } = release;
     ledger.write_through("mq-1");
 
     StrandedVolumes::of(world, &[0, 2]);
     halt(world, &LOST);
+    if survivor_pauses {
+        world.namespace.until("mq-1 pauses", BOOT, |it| !ready(&it.object("pod", "mq-1")));
+    }
     until_first(world, "NODE-LOST");
     give_up(world);
 
