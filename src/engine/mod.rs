@@ -83,6 +83,7 @@ pub(crate) mod regression;
 pub(crate) mod report;
 pub(crate) mod roll_call;
 pub(crate) mod run;
+pub(crate) mod scheduling;
 mod sequence;
 mod session;
 pub mod step;
@@ -165,6 +166,8 @@ pub struct Plan {
     pub(crate) stop_terms: backlog::StopTerms,
     /// What stopping the brokers would lose. `None` until the plan has been checked.
     pub(crate) prediction: Option<backlog::Prediction>,
+    /// The brokers that need a node to come back to. Empty until the plan has been checked.
+    pub(crate) returning: scheduling::ReturningBrokers,
     /// The password changes that an open connection may be older than.
     pub(crate) password_changes: Vec<PasswordChange>,
 }
@@ -227,6 +230,7 @@ impl Plan {
             boot_seconds: state.pods.iter().filter_map(|pod| pod.boot).min(),
             stop_terms: backlog::StopTerms::new(profile, state),
             prediction: None,
+            returning: scheduling::ReturningBrokers::default(),
             password_changes: PasswordChange::since_boot(release, state),
             running_pods: running.map(|pod| (pod.name.clone(), pod.state.clone())).collect(),
         }

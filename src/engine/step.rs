@@ -26,6 +26,7 @@ use crate::text::Text;
 use crate::ui::page::Page;
 
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is independent of the others")]
 pub struct Step {
     pub(crate) id: Option<StepId>,
     pub(crate) verb: Verb,
@@ -61,6 +62,8 @@ pub struct Step {
     pub(crate) needs_release_name: Option<&'static str>,
     /// The step stops one broker at a time, and looks at its queues again right before.
     pub(crate) is_paced: bool,
+    /// The step frees a broker's volume for a helper pod, which has to run on the same node.
+    pub(crate) needs_same_node: bool,
     /// The step disconnects clients without stopping a broker, so they get a roll call.
     pub(crate) closes_connections: bool,
     /// The queues that the step moves to another broker, each with that broker's pod.
@@ -98,6 +101,7 @@ impl Step {
             diff: None,
             needs_release_name: None,
             is_paced: false,
+            needs_same_node: false,
             closes_connections: false,
             carries: Vec::new(),
             needed_pods: Vec::new(),

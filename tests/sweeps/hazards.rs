@@ -48,6 +48,7 @@ columns![
     queue_without_a_majority,
     hostile_values,
     new_pod_is_denied,
+    cordoned_nodes,
     a_transient_backlog,
 ];
 
@@ -226,11 +227,11 @@ fn is_plan_headline(line: &str) -> bool {
     })
 }
 
-fn report<const N: usize>(run: &Transcript, problems: [Option<String>; N]) -> Vec<String> {
+pub(super) fn report<const N: usize>(run: &Transcript, problems: [Option<String>; N]) -> Vec<String> {
     problems.into_iter().flatten().map(|problem| format!("{problem}\n{}", run.output())).collect()
 }
 
-fn crash(run: &Transcript) -> Option<String> {
+pub(super) fn crash(run: &Transcript) -> Option<String> {
     let prints_escapes = run.stdout.contains('\x1b') || run.stderr.contains('\x1b');
     match run.code {
         None | Some(70) => Some("it crashes".to_owned()),
@@ -240,7 +241,7 @@ fn crash(run: &Transcript) -> Option<String> {
     }
 }
 
-fn change_in_a_read(run: &Transcript) -> Option<String> {
+pub(super) fn change_in_a_read(run: &Transcript) -> Option<String> {
     Some(format!(
         "a read changes something: {}",
         run.changes().into_iter().chain(&run.journal_calls).find(|call| !call.is_read())?.line()

@@ -11,6 +11,7 @@ use crate::fixtures::admission::{OVER_LIMIT, deny_pods};
 use crate::fixtures::backlog::{READ_BACKLOG, backlog, transient_queue};
 use crate::fixtures::backups::restore_interrupted_at;
 use crate::fixtures::charts::with_operator_names;
+use crate::fixtures::nodes::{cordon, put_on_local_volumes};
 use crate::fixtures::queues::{LIST_QUEUES, queue_listing, queue_with_members};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
@@ -393,6 +394,29 @@ pub(super) fn new_pod_is_denied() -> Hazard {
         exempt: &["stop", "delete", "start", SCALE_DOWN, "recover", "force-boot", SIDE_BY_SIDE],
         ..Hazard::default()
     }
+}
+
+/// Every node is cordoned, and the volumes are local.
+pub(super) fn cordoned_nodes() -> Hazard {
+    let cause = |world: &World| {
+        put_on_local_volumes(world);
+        for node in ["n0", "n1", "n2"] {
+            cordon(world, node);
+        }
+    };
+    // These are exempt as for a denied pod, or start the brokers on new volumes.
+    let exempt = &[
+        "stop",
+        "delete",
+        "start",
+        SCALE_DOWN,
+        "recover",
+        "force-boot",
+        SIDE_BY_SIDE,
+        "rebuild",
+        "backup restore",
+    ];
+    Hazard { cause, exempt, ..new_pod_is_denied() }
 }
 
 /// Anyone who can edit objects in the namespace can write these.

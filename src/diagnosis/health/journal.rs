@@ -84,7 +84,8 @@ fn given_up(health: &Health<'_>) -> Finding {
 
     let ready: Vec<&str> = state.ready().collect();
     if ready.is_empty() {
-        return finding.fix(recover.note("starts the other brokers"));
+        let start = Fix::operation(state.start_survivors_command(&health.expected.profile));
+        return finding.fix(start.note("starts the other brokers"));
     }
     finding
         .evidence(format!("clients can connect to {}", ready.join(", ")))

@@ -1,10 +1,23 @@
 //! A Node, and the selector that ties a pod or a `PersistentVolume` to certain nodes.
 
+use std::fmt;
+
 use serde::Deserialize;
 
 use super::selector::Requirement;
 use super::{Condition, Kind, Metadata, Resource};
 use crate::system::timestamp::Timestamp;
+
+/// The taint that a pod has to tolerate to get onto a cordoned node.
+const CORDON: &str = "node.kubernetes.io/unschedulable";
+
+/// The prefixes of taints on a node that is only unavailable for now.
+const PASSING_TAINTS: [&str; 4] = [
+    "node.kubernetes.io/",
+    "node.cloudprovider.kubernetes.io/",
+    "karpenter.sh/",
+    "ToBeDeletedByClusterAutoscaler",
+];
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -23,15 +36,36 @@ impl Resource for Node {
 pub struct NodeSpec {
     /// Whether the node is cordoned.
     pub unschedulable: bool,
-    pub(super) taints: Vec<Taint>,
+    taints: Vec<Taint>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Taint {
+pub(crate) struct Taint {
     pub(super) key: String,
     pub(super) value: String,
     pub(super) effect: String,
+}
+
+impl Taint {
+    pub(crate) fn is_cordon(&self) -> bool {
+        self.key == CORDON
+    }
+
+    pub(crate) fn is_passing(&self) -> bool {
+        is_passing_taint(&self.key)
+    }
+}
+
+pub(super) fn is_passing_taint(key: &str) -> bool {
+    PASSING_TAINTS.iter().any(|prefix| key.starts_with(prefix))
+}
+
+/// Prints the taint as kubectl names it.
+impl fmt::Display for Taint {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}:{}", self.key, self.effect)
+    }
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -45,11 +79,27 @@ impl Node {
         self.metadata.label("topology.kubernetes.io/zone")
     }
 
-    /// Whether someone is about to evict its pods. The Cluster Autoscaler and Karpenter taint a
-    /// node instead of cordoning it.
+    /// Whether someone is about to evict its pods.
     pub fn is_draining(&self) -> bool {
+        self.spec.unschedulable || self.is_leaving_for_autoscaler()
+    }
+
+    /// The Cluster Autoscaler and Karpenter taint a node instead of cordoning it.
+    pub(crate) fn is_leaving_for_autoscaler(&self) -> bool {
         const TAINTS: [&str; 2] = ["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
-        self.spec.unschedulable || self.spec.taints.iter().any(|it| TAINTS.contains(&&*it.key))
+        self.spec.taints.iter().any(|it| TAINTS.contains(&&*it.key))
+    }
+
+    /// The taints that a new pod has to tolerate. A cordon counts as one, as in the scheduler. The
+    /// taint that mirrors it is left out, because it lags behind.
+    pub(crate) fn repelling_taints(&self) -> Vec<Taint> {
+        let cordon = self.spec.unschedulable.then(|| Taint {
+            key: CORDON.to_owned(),
+            effect: "NoSchedule".to_owned(),
+            ..Taint::default()
+        });
+        let repels = |taint: &&Taint| taint.effect != "PreferNoSchedule" && !taint.is_cordon();
+        cordon.into_iter().chain(self.spec.taints.iter().filter(repels).cloned()).collect()
     }
 
     /// Whether an administrator has declared that the machine is shut down.
@@ -70,13 +120,13 @@ impl Node {
 }
 
 /// The required node affinity of a pod or a `PersistentVolume`.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct NodeSelector {
     node_selector_terms: Vec<Term>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Term {
     match_expressions: Vec<Requirement>,
@@ -92,7 +142,7 @@ impl Term {
 }
 
 impl NodeSelector {
-    pub(super) fn matches(&self, node: &Node) -> bool {
+    pub(crate) fn matches(&self, node: &Node) -> bool {
         let terms = &self.node_selector_terms;
         terms.is_empty() || terms.iter().any(|term| term.is_met_by(&node.metadata))
     }

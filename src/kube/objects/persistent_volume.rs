@@ -1,7 +1,8 @@
-//! A `PersistentVolume`, and the claim that it's bound to or reserved for.
+//! A `PersistentVolume`, the claim that it's bound to or reserved for, and the nodes that reach it.
 
 use serde::Deserialize;
 
+use super::node::{Node, NodeSelector};
 use super::{Kind, Metadata, Resource};
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -15,11 +16,30 @@ impl Resource for PersistentVolume {
     const KIND: Kind = Kind::PersistentVolume;
 }
 
+impl PersistentVolume {
+    /// The nodes that can reach it, or `None` if all can.
+    pub(crate) fn nodes(&self) -> Option<&NodeSelector> {
+        self.spec.node_affinity.required.as_ref()
+    }
+
+    pub(crate) fn is_reachable_from(&self, node: &Node) -> bool {
+        self.nodes().is_none_or(|nodes| nodes.matches(node))
+    }
+}
+
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct PersistentVolumeSpec {
     /// Empty if the volume is available.
     pub(crate) claim_ref: ClaimReference,
+    pub(crate) storage_class_name: String,
+    node_affinity: NodeAffinity,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct NodeAffinity {
+    required: Option<NodeSelector>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

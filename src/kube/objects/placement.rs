@@ -3,19 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use serde_json::Value;
 
-use super::node::{Node, NodeSelector, Taint};
-
-/// The prefixes of taints on a node that is only unavailable for now.
-const PASSING_TAINTS: [&str; 4] = [
-    "node.kubernetes.io/",
-    "node.cloudprovider.kubernetes.io/",
-    "karpenter.sh/",
-    "ToBeDeletedByClusterAutoscaler",
-];
+use super::node::{Node, NodeSelector, Taint, is_passing_taint};
+use super::rabbitmq_cluster;
 
 /// The part of a pod's spec that chooses nodes.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Placement {
     node_selector: BTreeMap<String, String>,
@@ -23,20 +17,20 @@ pub(crate) struct Placement {
     tolerations: Vec<Toleration>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Affinity {
     node_affinity: NodeAffinity,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct NodeAffinity {
     #[serde(rename = "requiredDuringSchedulingIgnoredDuringExecution")]
     required: NodeSelector,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct Toleration {
     key: String,
@@ -46,15 +40,34 @@ struct Toleration {
 }
 
 impl Placement {
-    /// Errs on the side of yes.
-    pub(crate) fn allows(&self, node: &Node) -> bool {
-        let has_labels =
-            self.node_selector.iter().all(|(key, value)| node.metadata.label(key) == Some(value));
+    pub(crate) fn of(pod_spec: &Value) -> Option<Self> {
+        super::parse(pod_spec).ok()
+    }
 
-        let mut reservations = node.spec.taints.iter().filter(|taint| is_reservation(taint));
-        has_labels
+    /// What a StatefulSet or a `RabbitmqCluster` says about its pods. Empty for any other object.
+    pub(crate) fn in_workload(object: &Value) -> Vec<Self> {
+        let specs: &[&str] = match super::kind(object) {
+            "StatefulSet" => &["/spec/template/spec"],
+            rabbitmq_cluster::KIND => &["/spec", "/spec/override/statefulSet/spec/template/spec"],
+            _ => &[],
+        };
+        specs.iter().filter_map(|spec| Self::of(object.pointer(spec)?)).collect()
+    }
+
+    /// Whether the pod could ever run there. Errs on the side of yes.
+    pub(crate) fn allows(&self, node: &Node) -> bool {
+        self.selects(node)
+            && node.repelling_taints().iter().all(|it| it.is_passing() || self.tolerates(it))
+    }
+
+    /// Whether the node has the labels that the pod asks for.
+    pub(crate) fn selects(&self, node: &Node) -> bool {
+        self.node_selector.iter().all(|(key, value)| node.metadata.label(key) == Some(value))
             && self.affinity.node_affinity.required.matches(node)
-            && reservations.all(|taint| self.tolerations.iter().any(|it| it.covers(taint)))
+    }
+
+    pub(crate) fn tolerates(&self, taint: &Taint) -> bool {
+        self.tolerations.iter().any(|it| it.covers(taint))
     }
 }
 
@@ -65,14 +78,6 @@ impl Toleration {
             && (self.effect.is_empty() || self.effect == taint.effect)
             && (!needs_same_value || self.value == taint.value)
     }
-}
-
-fn is_reservation(taint: &Taint) -> bool {
-    taint.effect != "PreferNoSchedule" && !is_passing(&taint.key)
-}
-
-fn is_passing(taint: &str) -> bool {
-    PASSING_TAINTS.iter().any(|prefix| taint.starts_with(prefix))
 }
 
 /// Whether the scheduler's message proves that [`Placement::allows`] holds for no node. It gives each
@@ -86,7 +91,7 @@ pub(crate) fn scheduler_rules_out_all(message: &str) -> bool {
         list.split(", ").filter(|it| it.starts_with(|c: char| c.is_ascii_digit())).collect();
 
     let is_mismatch = |objection: &str| match objection.split_once("taint {") {
-        Some((_, taint)) => !is_passing(taint),
+        Some((_, taint)) => !is_passing_taint(taint),
         None => objection.contains("Pod's node affinity"),
     };
     !objections.is_empty() && objections.into_iter().all(is_mismatch)
@@ -94,7 +99,7 @@ pub(crate) fn scheduler_rules_out_all(message: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 

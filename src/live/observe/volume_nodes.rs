@@ -1,11 +1,9 @@
 //! Works out why a pod can't run on the node that holds its local volume. The scheduler only
 //! reports a count per reason, and newer Kubernetes versions don't say which taint applies.
 
-use serde::Deserialize;
-
 use crate::kube::kubectl;
-use crate::kube::objects::Kind;
 use crate::kube::objects::node::{Node, NodeSelector};
+use crate::kube::objects::persistent_volume::PersistentVolume;
 use crate::kube::target::Target;
 use crate::kube::tools::Tools;
 use crate::live::state::pod::PodState;
@@ -24,22 +22,24 @@ pub(crate) fn fetch_volume_nodes(tools: &Tools, release: &Release, state: &mut C
             continue;
         };
 
-        // The scheduler gives one reason for each node, so taints can hide the volume.
+        // The scheduler gives one reason for each node, so taints and cordons can hide the volume.
         let node = node_of(tools, target, &claim.spec.volume_name);
-        if matches!(node, VolumeNode::Lost(_)) || pod.waits_for_volume_node() {
+        let is_closed =
+            matches!(node, VolumeNode::Lost(_) | VolumeNode::Ready { is_cordoned: true, .. });
+        if is_closed || pod.waits_for_volume_node() {
             pod.volume_node = node;
         }
     }
 }
 
 fn node_of(tools: &Tools, target: &Target, volume: &str) -> VolumeNode {
-    let get = kubectl::get(target, &[Kind::PersistentVolume.named(volume).to_string()]);
-    let Some(volume) = tools.read(&get).typed::<Volume>().visible().pop() else {
+    let Some(volume) = tools.api(target).get::<PersistentVolume>(volume).visible() else {
         return VolumeNode::Unknown;
     };
 
-    let selector = volume.spec.node_affinity.required;
-    let Some((key, name)) = selector.single_node() else { return VolumeNode::Several };
+    let Some((key, name)) = volume.nodes().and_then(NodeSelector::single_node) else {
+        return VolumeNode::Several;
+    };
 
     let Ok(mut nodes) = tools.read(&kubectl::list_nodes(target, key, name)).parse::<Node>() else {
         return VolumeNode::Unknown;
@@ -51,23 +51,4 @@ fn node_of(tools: &Tools, target: &Target, volume: &str) -> VolumeNode {
         Some(node) => VolumeNode::Lost(node.metadata.name),
         None => VolumeNode::Lost(name.to_owned()),
     }
-}
-
-/// The part of a `PersistentVolume` that ties it to a node.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Volume {
-    spec: VolumeSpec,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct VolumeSpec {
-    node_affinity: NodeAffinity,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct NodeAffinity {
-    required: NodeSelector,
 }

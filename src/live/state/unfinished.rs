@@ -383,26 +383,28 @@ impl Unfinished {
     /// The error for a command that cannot run until the operation is finished or abandoned.
     pub(crate) fn refusal(&self) -> Failure {
         let is_recovery = self.kind == OperationKind::Recover;
-        let [first, second] = self.in_order(
+        let hints = self.in_order(
             self.finish.clone().comment("finishes it"),
             self.abandon.clone().comment("abandons it"),
         );
-        Failure::before_changes(ErrorKind::Mismatch, &self.description)
+        Failure { hints, ..Failure::before_changes(ErrorKind::Mismatch, &self.description) }
             .code(if is_recovery { ErrorCode::Recovery } else { ErrorCode::Unfinished })
-            .hint(first)
-            .hint(second)
     }
 
     /// The description and both commands, on one line.
     pub(crate) fn text(&self) -> Text {
-        let [first, second] = self.in_order(
+        let ways = self.in_order(
             text!["; to finish it: ", self.finish.clone()],
             text!["; to abandon it: ", self.abandon.clone()],
         );
-        text![&self.description, first, second]
+        text![&self.description, Text::join(ways, "")]
     }
 
-    fn in_order<T>(&self, finish: T, abandon: T) -> [T; 2] {
-        if self.is_risky_to_finish { [abandon, finish] } else { [finish, abandon] }
+    /// `abandon` is also what finishes a rollback, so that has only one way.
+    fn in_order(&self, finish: Text, abandon: Text) -> Vec<Text> {
+        if self.finish == self.abandon {
+            return vec![finish];
+        }
+        if self.is_risky_to_finish { vec![abandon, finish] } else { vec![finish, abandon] }
     }
 }

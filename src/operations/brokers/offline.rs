@@ -10,12 +10,13 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::guards::{self, ReferenceGuard};
+use super::hold;
 use super::kubectl::{self, Grace};
 use super::majorities::{self, Awaited, MajorityGuard, SmallQueues};
 use super::ordered_start;
 use super::statefulset;
 use crate::engine::helper_pod;
-use crate::engine::{Action, Condition, Step, backlog};
+use crate::engine::{Action, Condition, Step, backlog, scheduling};
 use crate::error::Failure;
 use crate::live::Live;
 use crate::live::refusals::require_running_set;
@@ -76,6 +77,9 @@ impl<'a> Offline<'a> {
         let mut step =
             majorities::wait_until_safe_to_stop(step, &self.guard, pod, self.live.size());
         step.is_paced = true;
+
+        let name = pod.to_owned();
+        step = step.then(move |run| scheduling::require_node(run, &name));
         step.actions.extend(last_actions);
         self.stop(step, &[pod.to_owned()])
     }
@@ -95,6 +99,8 @@ impl<'a> Offline<'a> {
         let target = self.live.target();
         if self.fate == PodHandling::Deleted {
             step.guards.push(self.references.clone());
+            step.needs_same_node = true;
+            step = hold::require_in_template(self.live, step);
             step = statefulset::save_and_remove(self.live, step, self.manifest);
         }
 

@@ -11,6 +11,7 @@ mod pacing;
 mod references;
 mod repairs;
 mod rollback;
+mod scheduling;
 mod versions;
 
 use crate::harness::runner::Test;
@@ -29,6 +30,7 @@ pub(crate) fn tests() -> Vec<Test> {
         other_revisions::tests(),
         guards::tests(),
         dry_runs::tests(),
+        scheduling::tests(),
     ]
     .into_iter()
     .flatten()

@@ -150,7 +150,8 @@ fn explains_one_code() {
 
     What it means
       The profile's `storage.class` refers to a StorageClass that doesn't exist. Kubernetes wouldn't
-      create the volumes, and the pods would stay Pending.
+      create the volumes, and the pods would stay Pending. In a volume move, the class may also exist
+      but have no volume that a broker's node can reach. mqctl then leaves that broker running.
 
     How mqctl knows
       It looks up the StorageClass if the release has no volumes yet. A missing StorageClass is allowed

@@ -21,6 +21,7 @@ mod references;
 mod removals;
 mod rollback;
 mod same_data;
+mod scheduling;
 mod to_version;
 mod trial;
 mod unreadable;

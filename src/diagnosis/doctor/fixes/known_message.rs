@@ -206,14 +206,8 @@ fn restore_secret(case: &Case<'_>) -> Fix {
 
 fn make_room_near_volume(case: &Case<'_>) -> Fix {
     match &case.broker.pod.volume_node {
-        VolumeNode::Ready { name, is_cordoned: true } => {
-            Fix::in_place(case.kubectl(&["uncordon", name]))
-                .note("the volume is local to this node")
-        }
-        VolumeNode::Ready { name, is_cordoned: false } => {
-            Fix::inspect(case.kubectl(&["describe", "node", name]))
-                .note("the volume is local to this node, so remove its taint or make room on it")
-        }
+        VolumeNode::Ready { name, .. } => Fix::inspect(case.kubectl(&["describe", "node", name]))
+            .note("the volume is local to this node, so remove its taint or make room on it"),
         _ if case.volume().is_some() => Fix::inspect(case.describe_volume())
             .note("shows which node or zone needs room for the pod"),
         _ => Fix::inspect(case.describe_volume()),

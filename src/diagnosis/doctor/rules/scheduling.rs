@@ -1,5 +1,6 @@
 //! Rules for pods that Kubernetes does not create or schedule, and for their volumes.
 
+use std::collections::BTreeSet;
 use std::slice;
 
 use super::missing_objects;
@@ -194,7 +195,7 @@ fn next_step(snapshot: &Snapshot) -> NextStep {
 pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
     let brokers = snapshot.brokers_where(|broker| {
         scheduler_message(broker).is_some()
-            && should_be_scheduled(snapshot, broker)
+            && (should_be_scheduled(snapshot, broker) || cordoned_node(broker).is_some())
             && !has_no_volume(snapshot, broker)
             && !broker.pod.has_lost_its_node()
             && !missing_objects::explains(snapshot, broker)
@@ -206,10 +207,10 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
         let messages = slice::from_ref(scheduler_message(broker)?);
         known_message::find(Origin::Scheduler, messages, snapshot, broker)
     });
-    let causes = remedy.as_ref().map(|it| it.possible_causes.clone()).unwrap_or_default();
-    let fix = match remedy {
-        Some(remedy) => remedy.fix,
-        None => Fix::inspect(snapshot.kubectl(&["describe", "pod", pods[0]])),
+    let (fix, causes) = match (uncordon(snapshot, &brokers), remedy) {
+        (Some(fix), _) => (fix, Vec::new()),
+        (None, Some(remedy)) => (remedy.fix, remedy.possible_causes),
+        (None, None) => (Fix::inspect(snapshot.kubectl(&["describe", "pod", pods[0]])), Vec::new()),
     };
 
     let title = format!("no node can run {}", pods.join(", "));
@@ -220,6 +221,25 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
         .fix(fix)
         .caution("the volumes and their data are kept");
     Some(finding)
+}
+
+/// Whatever the scheduler says about the other nodes, only these can take the pods.
+fn uncordon(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<Fix> {
+    let nodes: BTreeSet<&str> = brokers.iter().copied().filter_map(cordoned_node).collect();
+    let note = match nodes.len() {
+        0 => return None,
+        1 => "the volume is local to this node",
+        _ => "the volumes are local to these nodes",
+    };
+    Some(Fix::in_place(snapshot.kubectl(&["uncordon"]).args(nodes)).note(note))
+}
+
+/// The node that holds the broker's local volume, if it's cordoned.
+fn cordoned_node(broker: &BrokerSnapshot) -> Option<&str> {
+    match &broker.pod.volume_node {
+        VolumeNode::Ready { name, is_cordoned: true } => Some(name),
+        _ => None,
+    }
 }
 
 /// Symptom: all data is gone after a restart.

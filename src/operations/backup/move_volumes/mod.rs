@@ -32,12 +32,14 @@ use crate::operations::brokers::volumes::{check_permission, old_claims_selector}
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::backup::BrokerCopy;
 use crate::system::process::StdinPart;
-use crate::system::{conf, erlang};
+use crate::system::{conf, erlang, parallel};
 use crate::text::plurals::count;
 use crate::text::{Text, mqctl, text};
 use crate::ui::output::{self, format_age, format_bytes};
+use destination::Destination;
 use swap::SwapVolumes;
 
+mod destination;
 mod swap;
 
 /// Where the helper pod mounts the new volume.
@@ -46,7 +48,8 @@ const NEW_VOLUME: &str = "/mnt/new";
 /// Returns a plan if the profile calls for different volumes.
 ///
 /// # Errors
-/// Fails if the StorageClass doesn't exist, the data wouldn't fit, or a broker isn't running.
+/// Fails if the StorageClass doesn't exist or has no volumes for a broker's node, the data wouldn't
+/// fit, or a broker isn't running.
 pub(crate) fn plan(
     context: &Context,
     release: &Release,
@@ -80,13 +83,19 @@ pub(crate) fn plan(
     let Release { target, names, .. } = release;
     let volumes = Volumes { release, state, set: &require_running_set(release, state)?.manifest };
     let offline = Offline::new(state, PodHandling::Deleted, "a volume move")?;
-    let copies = create::describe_brokers(context, release, state)?;
+    let (destinations, copies) = parallel::both(
+        || Destination::check_all(context, state, &claims),
+        || create::describe_brokers(context, release, state),
+    );
+    let (copies, destinations) = (copies?, destinations?);
 
     let mut steps = vec![require_permission(release, &claims)];
     for (ordinal, name) in names.claims.iter().enumerate().rev() {
         if let Some(claim) = claims.iter().find(|claim| claim.metadata.name == *name) {
             require_room(release, &copies[ordinal], claim)?;
-            steps.extend(move_one(&offline, &volumes, ordinal, claim, copies[ordinal].bytes));
+            let destination = destinations.iter().find(|it| it.pod == names.pods[ordinal]);
+            let bytes = copies[ordinal].bytes;
+            steps.extend(move_one(&offline, &volumes, ordinal, claim, destination, bytes));
         }
     }
     steps.push(log_in(release));
@@ -227,6 +236,7 @@ fn move_one(
     volumes: &Volumes<'_>,
     ordinal: usize,
     claim: &VolumeClaim,
+    destination: Option<&Destination>,
     bytes: u64,
 ) -> [Step; 3] {
     let release = volumes.release;
@@ -236,8 +246,12 @@ fn move_one(
 
     let stop = Step::changes(Verb::STOP, pod, "temporarily removes the StatefulSet")
         .action(SwapVolumes { claim: name.clone(), is_copied: false });
-    let new_claim = vec![StdinPart::Text(swap::new_claim(release, claim).to_string())];
-    let stop = stop.run(kubectl::create(target, Kind::PersistentVolumeClaim, new_claim));
+    let node = destination.and_then(Destination::node_to_select);
+    let new_claim = vec![StdinPart::Text(swap::new_claim(release, claim, node).to_string())];
+    let mut stop = stop.run(kubectl::create(target, Kind::PersistentVolumeClaim, new_claim));
+    if let Some(destination) = destination.cloned() {
+        stop = stop.then(move |run| destination.require_reachable(run));
+    }
     let stop = offline.take_one(stop, pod, Vec::new());
 
     let mount = volumes::helper_mount(release, ordinal);

@@ -15,20 +15,32 @@ use crate::live::state::VolumeClaim;
 use crate::operations::brokers::volumes::{self, FINAL_METADATA, fetch_claim, fetch_volume};
 use crate::profile::Release;
 
+/// Tells a provisioner which node a new volume is for.
+/// Source: Kubernetes documentation, Well-Known Labels, Annotations and Taints.
+const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
+
 pub(super) fn new_name(claim: &str) -> String {
     format!("{claim}-mqctl-new")
 }
 
-pub(super) fn new_claim(release: &Release, old: &VolumeClaim) -> Value {
+pub(super) fn new_class<'a>(release: &'a Release, old: &'a VolumeClaim) -> &'a str {
+    release.profile.storage.class.as_ref().unwrap_or(&old.spec.storage_class_name)
+}
+
+pub(super) fn new_claim(release: &Release, old: &VolumeClaim, node: Option<&str>) -> Value {
     let storage = &release.profile.storage;
-    let metadata = json!({
+    let mut metadata = json!({
         "name": new_name(&old.metadata.name),
         "labels": release.target.own_labels(),
         "annotations": {FINAL_METADATA: volumes::final_metadata(old)},
     });
+    if let Some(node) = node {
+        metadata["annotations"][SELECTED_NODE] = node.into();
+    }
+
     let spec = json!({
         "accessModes": old.spec.access_modes,
-        "storageClassName": storage.class.as_ref().unwrap_or(&old.spec.storage_class_name),
+        "storageClassName": new_class(release, old),
         "resources": {"requests": {"storage": storage.size.as_str()}},
     });
     volumes::claim(&metadata, &spec)
