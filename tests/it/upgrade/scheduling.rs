@@ -4,7 +4,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::pacing::good_change;
-use crate::fixtures::backups::answer_with_data;
+use crate::fixtures::backups::{answer_with_data, ready_for_backup};
 use crate::fixtures::brokers::with_doctor_probes;
 use crate::fixtures::cluster::{edit_object, read_file, read_object};
 use crate::fixtures::commands::UPGRADE;
@@ -85,6 +85,24 @@ fn so_does_any_command_that_expects_the_pods_back() {
     assert_refused(&world, &["restart", "prodmq", "--yes"], WONT_STOP);
     let rotate = ["credentials", "rotate", "prodmq", "--cookie", "--confirm", "prodmq"];
     assert_refused(&world, &rotate, WONT_STOP);
+}
+
+#[test]
+fn a_backup_only_needs_the_node_if_it_deletes_the_pods() {
+    let with_broker = |probe: Value| {
+        let world = with_cordoned_n1(ready_for_backup(1 << 20));
+        let mount = json!({"name": "data", "mountPath": "/var/lib/rabbitmq"});
+        let broker = json!({"name": "rabbitmq", "volumeMounts": [mount], "livenessProbe": probe});
+        edit_object(&world, "statefulset.prodmq", |set| {
+            set["spec"]["template"]["spec"]["containers"] = json!([broker]);
+            set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+        });
+        world
+    };
+    let backup = ["backup", "create", "prodmq", "--dry-run"];
+
+    with_broker(Value::Null).run(&backup).assert_exit(0);
+    assert_refused(&with_broker(json!({"tcpSocket": {"port": 5672}})), &backup, WONT_STOP);
 }
 
 #[test]
