@@ -3,6 +3,7 @@
 //! `collect` reads the release into a `snapshot`, the `rules` turn that into findings, and `page`
 //! groups them by their cause. With `--wait`, this repeats until the release is healthy.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow::{Break, Continue};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -23,7 +24,8 @@ use crate::live::preview::chart_match;
 use crate::live::{credentials, discovery};
 use crate::profile::Release;
 use crate::system::clock;
-use crate::ui::output;
+use crate::system::units::format_duration;
+use crate::ui::{output, progress};
 use page::{CodeFilter, Diagnosis};
 
 pub(crate) mod all_releases;
@@ -145,21 +147,28 @@ fn examine_cluster(
 ) -> Result<Snapshot> {
     let Release { profile, target, .. } = input.release;
 
+    let timeout = if args.wait { profile.timeouts.boot } else { Duration::ZERO };
+
+    let mut shown = BTreeSet::new();
     let examine_once = || {
-        let snapshot = if args.wait {
-            let release = &discovery::renew(context, input.release)?;
-            examine(context, &DoctorInput { release, ..*input })?
-        } else {
-            examine(context, input)?
-        };
+        if !args.wait {
+            return examine(context, input).map(Break);
+        }
+        let release = &discovery::renew(context, input.release)?;
+        let snapshot = examine(context, &DoctorInput { release, ..*input })?;
 
         // A broker that isn't running yet may still fail.
-        let is_done = !args.wait
-            || (snapshot.all_brokers_running()
-                && Diagnosis::new(target, &snapshot, filter).verdict() == HealthVerdict::Healthy);
-        Ok(if is_done { Break(snapshot) } else { Continue(snapshot) })
+        let diagnosis = Diagnosis::new(target, &snapshot, filter);
+        if snapshot.all_brokers_running() && diagnosis.verdict() == HealthVerdict::Healthy {
+            return Ok(Break(snapshot));
+        }
+
+        let reason = diagnosis.first_title().unwrap_or("the release isn't healthy yet");
+        if shown.insert(reason.replace(|c: char| c.is_ascii_digit(), "")) {
+            progress::notice(&format!("Waiting for up to {}: {reason}", format_duration(timeout)));
+        }
+        Ok(Continue(snapshot))
     };
-    let timeout = if args.wait { profile.timeouts.boot } else { Duration::ZERO };
     let mut snapshot =
         clock::poll(timeout, |_| PAUSE, || context.stop_if_interrupted(), examine_once)?;
 

@@ -163,6 +163,10 @@ impl<'a> Diagnosis<'a> {
         self.verdict
     }
 
+    pub(super) fn first_title(&self) -> Option<&str> {
+        self.groups.first().map(|group| group.finding.title.as_str())
+    }
+
     /// One entry for each way in which clients are failing.
     pub(super) fn failing_clients(&self) -> Vec<FailingClients> {
         let findings =

@@ -286,6 +286,7 @@ fn stops_waiting_at_the_timeout_or_when_healthy() {
         .run(&[&DOCTOR[..], &["--wait", "--timeout", "1s"]].concat())
         .assert_exit(4);
     assert!(run.stdout.contains("× IMG"), "{run}");
+    assert_eq!(run.stderr.matches("Waiting for up to 1s: ").count(), 1, "{run}");
 }
 
 #[test]
