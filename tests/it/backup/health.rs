@@ -5,6 +5,7 @@ use serde_json::json;
 use super::{CREATE, Change, change_broker, copyable, let_brokers_be_copied};
 use crate::fixtures::backups::ready_for_backup;
 use crate::fixtures::brokers::{impaired_queues, with_doctor_probes};
+use crate::fixtures::cluster::edit_object;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 
@@ -119,4 +120,29 @@ fn the_backup_survives_a_broker_that_does_not_start_again() {
     let run = world.run(&COLD);
     assert!(run.code != Some(0) && run.stderr.contains("Wrote backup"), "{run}");
     assert_recorded_as_complete(world);
+}
+
+#[test]
+fn a_member_that_was_scaled_away_is_not_left_out() {
+    let world = copyable();
+    world.remove("cluster/pod.prodmq-2");
+    edit_object(&world, "statefulset.prodmq", |set| {
+        set["spec"]["replicas"] = 2.into();
+        set["status"]["readyReplicas"] = 2.into();
+        set["status"]["updatedReplicas"] = 2.into();
+    });
+    let drop_last = |list: &str| {
+        for pod in &PODS[..2] {
+            change_broker(&world, pod, |answer| answer[list].as_array_mut().unwrap().truncate(2));
+        }
+    };
+
+    drop_last("up");
+    let run = world.run(&COLD).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("`prodmq-2` is a member of the cluster"), "{run}");
+
+    // The volume of a broker that has left is no obstacle.
+    drop_last("members");
+    world.run(&COLD).assert_exit(0);
 }
