@@ -9,7 +9,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::pod::PodSpec;
 use crate::live::journal::SavedStatefulSet;
 use crate::profile::Profile;
-use crate::text::{mqctl, text};
+use crate::text::{Command, mqctl, text};
 
 /// What takes the place of `mqctl install` during a hold, for a release without a profile.
 pub(crate) const DEPLOY_WITHOUT_PODS: &str =
@@ -153,6 +153,17 @@ impl ClusterState {
         }
     }
 
+    /// A recovery forces the boot, which brokers that were only scaled to zero don't need.
+    pub(crate) fn start_survivors_command(&self, name: &str) -> Command {
+        mqctl![if self.can_be_started() { "start" } else { "recover" }, name]
+    }
+
+    /// Whether the StatefulSet is scaled to zero, and not by a recovery that's still under way.
+    pub(crate) fn can_be_started(&self) -> bool {
+        self.stateful_set.as_ref().is_some_and(|set| set.replicas == 0)
+            && (self.journal.recovery.is_none() || self.awaits_replacements())
+    }
+
     pub(crate) fn given_up_refusal(&self, profile: &Profile) -> Failure {
         let recover = mqctl!["recover", profile.name];
         let hint = if self.is_hold_record_damaged {
@@ -162,7 +173,7 @@ impl ClusterState {
         } else if self.is_uninstalled_during_hold() {
             mqctl!["install", profile.name].comment("reuses the volumes, and holds them back")
         } else if self.awaits_replacements() && self.ready().next().is_none() {
-            recover.comment("starts the other brokers")
+            self.start_survivors_command(&profile.name).comment("starts the other brokers")
         } else if self.awaits_replacements() {
             recover.comment("starts over with empty volumes for those brokers, and asks first")
         } else {

@@ -380,8 +380,9 @@ fn repairs_rollout(change: &ReleaseChange<'_>) -> bool {
 /// time. An alarm only blocks a version upgrade, since any other change may be the fix for it.
 fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     let ChangeRequest { release, state, .. } = *change.request;
-    let replicas = state.stateful_set.as_ref()?.replicas as usize;
-    let size = replicas.saturating_sub(release.target.given_up.len());
+    let pods = (0..state.stateful_set.as_ref()?.replicas)
+        .map(|ordinal| format!("{}-{ordinal}", release.names.stateful_set));
+    let size = pods.filter(|pod| !release.target.given_up.contains(pod)).count();
 
     // A pod that a quota or policy rejected doesn't exist, and Kubernetes won't restart any other
     // pod until it's ready.

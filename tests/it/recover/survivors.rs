@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::fixtures::charts::rendered_manifest;
 use crate::fixtures::cluster::{edit_object, read_file, read_object};
 use crate::fixtures::commands::UPGRADE;
-use crate::fixtures::outages::strand_pod;
+use crate::fixtures::outages::{RUNNING_VM, mnesia_probe, strand_pod};
 use crate::fixtures::releases::with_controller;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
@@ -133,11 +133,28 @@ fn a_change_reaches_whichever_brokers_survived() {
         assert_hold_untouched(&world, &run);
         assert!(run.stdout.contains("prodmq is ready, but still without prodmq-"), "{run}");
 
+        // Without a partition, Kubernetes would recreate a survivor from the old template.
+        let strategy = read_object(&world, SET)["spec"]["updateStrategy"].take();
+        assert_eq!(strategy["rollingUpdate"], json!({"partition": 0}));
+
         // `replace` may start from this copy.
         assert!(world.journal()["recovery"]["statefulSet"].to_string().contains("2Gi"));
         let again = world.run(&UPGRADE).assert_exit(0);
         assert!(again.stdout.contains("nothing to change"), "{again}");
     }
+}
+
+#[test]
+fn replacing_the_old_brokers_keeps_the_change() {
+    let world = wanting_more_memory(&PODS[..1]);
+    world.run(&UPGRADE).assert_exit(0);
+    world.write("cluster/probe.prodmq-0", &mnesia_probe("prodmq-0", &PODS[..1], &[], RUNNING_VM));
+
+    let replace = ["recover", "prodmq", "--strategy", "replace", "--confirm", "prodmq"];
+    let run = world.run_killed("kill/after", "*--field-manager helm*", &replace);
+    let set = run.plan_changes().last().unwrap().input();
+    assert!(set["spec"]["template"].to_string().contains("2Gi"), "{set}");
+    assert_eq!(set["spec"]["updateStrategy"], json!({"type": "RollingUpdate"}));
 }
 
 #[test]
@@ -342,4 +359,28 @@ fn an_interrupted_change_can_be_finished_or_abandoned() {
     world.run_killed("kill/after", "kubectl * delete *pod/prodmq-2*", &RESTART);
     world.run(&RESTART).assert_exit(0);
     assert_eq!(restarts(&world), "2 old, 1 old");
+}
+
+#[test]
+fn a_change_goes_ahead_after_the_held_pods_were_scaled_away() {
+    let world = wanting_more_memory(&PODS[..1]);
+    edit_object(&world, SET, |set| set["spec"]["replicas"] = 1.into());
+    PODS[1..].iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
+
+    world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
+}
+
+#[test]
+fn survivors_that_were_scaled_to_zero_only_need_a_start() {
+    let world = with_survivors(&PODS[..1]);
+    edit_object(&world, SET, |set| set["spec"]["replicas"] = 0.into());
+    PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
+
+    let doctor = world.run(&["doctor", "prodmq"]);
+    assert!(doctor.stdout.contains("fix:   mqctl start prodmq"), "{doctor}");
+    let refused = world.run(&["delete", "prodmq", "--yes"]).assert_exit(78);
+    assert_eq!(refused.hint(), "mqctl start prodmq");
+
+    let plan = world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(!plan.stdout.contains("DESTRUCTIVE"), "{plan}");
 }

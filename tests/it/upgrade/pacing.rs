@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 
 use crate::fixtures::backlog::{READ_BACKLOG, backlog, transient_queue};
 use crate::fixtures::commands::UPGRADE;
-use crate::fixtures::releases::{DEPLOYED_MANIFEST, wanting_more_memory, with_next_manifest};
+use crate::fixtures::releases::{
+    DEPLOYED_MANIFEST, set_old_pod, wanting_more_memory, with_controller, with_next_manifest,
+};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -13,29 +15,6 @@ use crate::harness::world::{PROFILE, World};
 const ABANDON: [&str; 3] = ["abandon", "prodmq", "--yes"];
 const SET: &str = "statefulset.prodmq";
 const FIRST_RESTART: &str = r#"kubectl * patch statefulset *"partition":2*"#;
-
-/// Turns on the stand-in's StatefulSet controller.
-fn with_controller(world: World) -> World {
-    let mut set = read(&world, SET);
-    set["status"]["currentRevision"] = "old".into();
-    set["status"]["updateRevision"] = "old".into();
-    world.object(SET, &set);
-
-    std::fs::create_dir(world.path("previous")).unwrap();
-    world.write(&format!("previous/{SET}"), &set.to_string());
-    for pod in PODS {
-        set_old_pod(&world, pod, &objects::running(true));
-    }
-    world.write("restarts", "");
-    world
-}
-
-fn set_old_pod(world: &World, name: &str, status: &Value) {
-    let mut pod = objects::pod(name, status);
-    pod["metadata"]["uid"] = format!("old-{name}").into();
-    pod["metadata"]["labels"]["controller-revision-hash"] = "old".into();
-    world.object(&format!("pod.{name}"), &pod);
-}
 
 fn read(world: &World, object: &str) -> Value {
     serde_json::from_slice(&std::fs::read(world.path(&format!("cluster/{object}"))).unwrap())
