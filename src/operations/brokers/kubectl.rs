@@ -42,6 +42,9 @@ pub(super) fn set_pace(target: &Target, pace: Pace) -> Op {
     let (kind, rolling_update) = match pace {
         Pace::From(ordinal) => ("RollingUpdate", json!({"partition": ordinal})),
         Pace::OnDelete => ("OnDelete", json!(null)),
+        // A held pod keeps Kubernetes from ever finishing the rollout. Until it has, it recreates
+        // the lowest ordinals from the older template, unless there's an explicit partition.
+        Pace::Unpaused if target.has_given_up() => ("RollingUpdate", json!({"partition": 0})),
         Pace::Unpaused => ("RollingUpdate", json!(null)),
     };
     let patch = json!({

@@ -70,12 +70,15 @@ impl MajorityGuard {
     ) -> Self {
         let is_ready = |pod: &String| live.ready().any(|ready| ready == pod);
 
+        // With an added gate, Kubernetes replaces no pod, however old its template is.
+        let is_at_rest = |set: &BrokerSet| set.all_ready() || set.pod_spec().has_added_gate();
+
         Self {
             release: live.release().clone(),
             pods: pods.iter().map(|&pod| pod.to_owned()).collect(),
             small_queues,
             ready_pod: live.ready().next().map(str::to_owned),
-            are_all_ready: live.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
+            are_all_ready: live.stateful_set.as_ref().is_some_and(is_at_rest)
                 && live.names().pods.iter().all(is_ready),
             awaited,
             warns: false,

@@ -58,6 +58,7 @@ pub(crate) mod selection;
 pub mod start_first;
 mod start_together;
 pub(crate) mod take_over;
+pub(crate) mod uninstalled;
 pub(crate) mod volume_reader;
 pub(crate) mod way_forward;
 
@@ -513,11 +514,18 @@ impl Recovery<'_> {
 /// The StatefulSet as it should be after the recovery.
 fn desired_statefulset(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
     let Some(set) = original_statefulset(input) else {
-        return Err(hold_back::missing_statefulset_error(input));
+        return Err(uninstalled::refusal(input.state, input.evidence));
     };
 
     let mut set = repair_metadata::with_previous_image(input, set)?;
     set_replicas(&mut set, input.state.size());
+
+    // A rollout to the survivors leaves this partition behind, and a new StatefulSet needs none.
+    let has_own_gate = input.state.pod_spec().is_some_and(|pod| !pod.has_added_gate());
+    let is_left_over = set["spec"]["updateStrategy"]["rollingUpdate"] == json!({"partition": 0});
+    if is_left_over && has_own_gate && !input.state.journal.given_up.is_empty() {
+        set["spec"]["updateStrategy"] = json!({"type": "RollingUpdate"});
+    }
     Ok(set)
 }
 
@@ -528,6 +536,7 @@ fn original_statefulset(input: &RecoveryInput<'_>) -> Option<Value> {
         && !input.state.journal.given_up.is_empty()
         && input.state.pod_spec().is_some_and(PodSpec::has_start_gate);
     if let Some(earlier) = input.in_progress
+        && earlier.stateful_set.has_template()
         && !is_live_current
     {
         return Some(earlier.stateful_set.manifest().clone());

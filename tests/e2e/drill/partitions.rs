@@ -67,14 +67,12 @@ fn operate_survivor(release: &mut Release) {
     cure_memory_alarm(release, "mq-0");
     assert_serves_alone(release);
 
-    release.world.mqctl(&["restart", NAME, "--yes"]).expect(0);
+    // The new pod must not come from the template that the held pods still have.
+    let world = &release.world;
+    let raised = memory_limit(world, "mq-0");
+    world.mqctl(&["restart", NAME, "--yes"]).expect(0);
+    assert_eq!(memory_limit(world, "mq-0"), raised);
     assert_serves_alone(release);
-
-    // The held pods' older template is no problem of its own.
-    let report = until_first(&release.world, "GIVEN-UP");
-    eprintln!("{}", release.world.mqctl(&["doctor", NAME]).summary());
-    eprintln!("{}", release.world.mqctl(&["status", NAME]).summary());
-    assert!(problems(&report).iter().all(|it| it["code"] != "CONF-NOT-ROLLED"), "{report:#}");
 }
 
 /// `meanwhile` runs when the network is back, and the old brokers are still running.

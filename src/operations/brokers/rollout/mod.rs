@@ -118,9 +118,11 @@ pub(crate) fn restart(
     Ok(rollout.measure(step, Intended::default()).action(rollout))
 }
 
-/// Whether the operator, Argo CD or Flux would undo a pause.
+/// Whether the operator, Argo CD or Flux would undo a pause. They're paused themselves for as long
+/// as brokers are given up.
 pub(crate) fn has_other_owner(live: &Live) -> bool {
-    live.target().has_operator || !live.git_syncs.is_empty()
+    let target = live.target();
+    (target.has_operator || !live.git_syncs.is_empty()) && !target.has_given_up()
 }
 
 /// Returns the action that leaves the rest of a paused rollout to Kubernetes.
