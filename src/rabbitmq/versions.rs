@@ -91,6 +91,16 @@ impl Series {
         (!has_both).then_some(self > LAST_WITH_MNESIA)
     }
 
+    /// The series that introduced this feature flag, if it's one that marks a series.
+    pub(crate) fn of_flag(flag: &str) -> Option<Self> {
+        match flag {
+            "feature_flags_v2" => Some(Self(3, 11)),
+            "message_containers" => Some(Self(3, 13)),
+            // Every series since 4.0 has a flag such as `rabbitmq_4.2.0`.
+            _ => Self::parse(flag.strip_prefix("rabbitmq_")?),
+        }
+    }
+
     /// Whether a new cluster uses Khepri.
     pub(crate) fn defaults_to_khepri(self) -> bool {
         self >= Self(4, 2)

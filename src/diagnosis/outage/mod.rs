@@ -2,4 +2,5 @@
 //! about the outage, and `strategy` decides from that which recoveries are possible.
 
 pub mod evidence;
+pub(crate) mod obstacle;
 pub mod strategy;

@@ -14,9 +14,10 @@ use crate::diagnosis::catalog::Name;
 use crate::diagnosis::health::ExpectedHealth;
 use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
 use crate::diagnosis::health::unknown::unknown;
+use crate::diagnosis::outage::evidence::Evidence;
 use crate::diagnosis::outage::evidence::read_brokers::{BrokerReadings, ReadRequest, read_brokers};
 use crate::diagnosis::outage::evidence::saved_readings::SavedReadings;
-use crate::diagnosis::outage::evidence::{BrokerEvidence, Conclusion, Evidence};
+use crate::diagnosis::outage::obstacle::{Obstacle, OlderImage};
 use crate::diagnosis::outage::strategy::next_step::NextStep;
 use crate::diagnosis::outage::strategy::{
     self, Request, Strategy, StrategyDetails, StrategyOption, tried,
@@ -39,13 +40,11 @@ use crate::live::observe::{
 };
 use crate::live::preview::chart_match;
 use crate::live::state::helm_records;
-use crate::live::state::pod::image_parts;
 use crate::live::state::{ClusterState, Existence, PodState};
 use crate::live::{Live, discovery};
 use crate::operations::recovery::volume_reader::read_unread_volumes;
 use crate::operations::recovery::{self, RecoveryInput, save_evidence};
 use crate::profile::{Profile, Release};
-use crate::rabbitmq::BootPhase;
 use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::system::process::Program;
 use crate::system::timestamp::Timestamp;
@@ -160,6 +159,9 @@ impl Outage {
             saved,
         };
         outage.compare_given_up_with_fences();
+        if !permissions.is_empty() && outage.state.is_uninstalled_during_hold() {
+            return Err(outage.state.given_up_refusal(&outage.release.profile).into());
+        }
         outage.with_queues(context)
     }
 
@@ -322,7 +324,7 @@ impl Outage {
     }
 
     pub(crate) fn next_step(&self) -> NextStep {
-        if self.unrecoverable_crash().is_some() {
+        if self.obstacle().is_some() {
             return NextStep::FixCause;
         }
 
@@ -333,38 +335,13 @@ impl Outage {
         })
     }
 
-    /// Describes the crash if the brokers that are down would only crash again. That rules out all
-    /// strategies at once, so that a lossy one can't become the next best choice.
-    pub(crate) fn unrecoverable_crash(&self) -> Option<String> {
-        if self.is_downgraded() {
-            return Some("RabbitMQ can't be downgraded".to_owned());
-        }
-
-        let evidence = self.evidence();
-        let has_other_work = self.state.journal.recovery.is_some()
-            || self.state.pods_held_back
-            || evidence.conclusion == Conclusion::Mixed
-            || evidence.without_metadata().next().is_some();
-        if has_other_work {
-            return None;
-        }
-
-        let has_pod = |name: &str| self.state.pods.iter().any(|pod| pod.name == name);
-        let down = evidence.nodes.iter().filter(|node| !node.runs && has_pod(&node.pod));
-        let causes: Option<Vec<String>> =
-            down.map(|node| unrecoverable_crash(node, evidence.nodes.len())).collect();
-        causes?.into_iter().next()
+    /// Rules out all strategies at once, so that a lossy one can't become the next best choice.
+    pub(crate) fn obstacle(&self) -> Option<Obstacle> {
+        Obstacle::find(self.evidence(), &self.state, &self.release.names)
     }
 
-    /// No strategy can start a broker on data from a newer version. The template's image counts,
-    /// because a recovery replaces the pods.
-    pub(super) fn is_downgraded(&self) -> bool {
-        let pod = self.state.pod_spec();
-        let image =
-            pod.and_then(|it| it.container(&self.release.names.container)?.image.as_deref());
-        let Some((_, tag)) = image.and_then(image_parts) else { return false };
-
-        self.evidence().nodes.iter().any(|node| node.downgraded_from(tag).is_some())
+    pub(super) fn older_image(&self) -> Option<OlderImage> {
+        OlderImage::find(self.evidence(), &self.state, &self.release.names)
     }
 
     pub(super) fn has_invalid_configuration(&self) -> bool {
@@ -473,27 +450,6 @@ impl Outage {
     pub(crate) fn recovery_in_progress(&self) -> Option<RecoveryInProgress> {
         self.state.journal.recovery.clone()
     }
-}
-
-/// Describes a crash that neither the start order nor a repair can fix.
-fn unrecoverable_crash(node: &BrokerEvidence, brokers: usize) -> Option<String> {
-    let crashes = node.crashes || node.phase == Some(BootPhase::BootFailed);
-    if !crashes || node.damage.is_some() || node.has_upgrade_lock() {
-        return None;
-    }
-
-    let pod = &node.pod;
-    if node.failed_with(Name::InvalidConfiguration) {
-        return Some(format!("{pod} has an invalid configuration"));
-    }
-
-    // After a scale-down, the only broker may still be waiting for its former peers.
-    let has_no_peers = brokers == 1
-        && node.reading.is_some()
-        && node.listed_members().len() <= 1
-        && !node.failed_with(Name::NoTables)
-        && !node.failed_with(Name::NoLeader);
-    has_no_peers.then(|| format!("{pod} keeps crashing, and it has no peers to wait for"))
 }
 
 /// Returns the missing Secrets that the pods need in order to start, either now or once an

@@ -34,6 +34,13 @@ pub(crate) fn run_recovery(
     selected: &SelectedStrategy,
     command: &'static str,
 ) -> Result<ExitCode> {
+    // Only these two don't start the newer data with the template's image.
+    let keeps_image = !matches!(selected.strategy, Strategy::Replace | Strategy::Repair);
+    if let Some(image) = outage.older_image().filter(|_| keeps_image && !selected.abandons) {
+        let message = format!("cannot use the `{}` strategy: {image}", selected.strategy.word());
+        return Err(way_forward::refusal(context, &outage, message).into());
+    }
+
     let mut local = credentials::local(context, &outage.release.profile)?;
     credentials::postpone_password_rotation(&mut local, &mut outage.state);
     let mut secrets =
@@ -68,8 +75,24 @@ pub(crate) fn run_recovery(
     if !is_finished && !context.globals.dry_run {
         let recover = mqctl!["recover", outage.release.profile.name];
         output::print_status(text!["To finish the recovery: ", recover]);
+        if let Some(line) = if_volumes_are_gone(&outage, selected) {
+            output::print_status(line);
+        }
     }
     Ok(outcome)
+}
+
+/// Without its pod, as after a scale-down, nothing shows that a given-up broker's volume is out of
+/// reach until a helper pod fails to mount it.
+fn if_volumes_are_gone(outage: &Outage, selected: &SelectedStrategy) -> Option<Text> {
+    let Outage { release, state, helper_pods, .. } = outage;
+    let has_no_pod = |name: &String| state.pods.iter().all(|pod| pod.name != *name);
+    let is_unknown = *helper_pods && state.journal.given_up.iter().any(has_no_pod);
+
+    let name = &release.profile.name;
+    let replace = mqctl!["recover", name, "--strategy", "replace", "--no-helper-pods"];
+    (is_unknown && selected.strategy == Strategy::Replace)
+        .then(|| text!["If the old volumes are gone for good, delete their claims: ", replace])
 }
 
 /// Abandons an interrupted recovery.

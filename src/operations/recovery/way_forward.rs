@@ -5,27 +5,36 @@ use crate::context::Context;
 use crate::diagnosis::doctor::collect::{DoctorInput, examine};
 use crate::diagnosis::doctor::report::causes::group_by_cause;
 use crate::diagnosis::doctor::rules;
+use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::outage::evidence::Conclusion;
 use crate::diagnosis::outage::evidence::absence::Absence;
+use crate::diagnosis::outage::evidence::{BrokerEvidence, Conclusion};
 use crate::diagnosis::outage::strategy::Strategy;
 use crate::diagnosis::outage::strategy::next_step::{NextStep, last_resort};
 use crate::error::{ErrorKind, Failure};
-use crate::live::credentials;
 use crate::live::state::BrokerPod;
+use crate::live::{MAX_BROKERS, credentials};
+use crate::profile::Release;
 use crate::text::{Text, mqctl};
 
 /// Returns an error whose hints lead on: first the way that loses nothing, if there is one.
 pub(crate) fn refusal(context: &Context, outage: &Outage, mut message: String) -> Failure {
     let name = &outage.release.profile.name;
-    let step = outage.next_step();
+    if let Some(image) = outage.older_image() {
+        let fix = match ask_doctor(context, outage) {
+            Some(snapshot) => Text::from(&rules::put_image_back(&snapshot, image.needed)),
+            None => format!("put the image with RabbitMQ {} back", image.needed).into(),
+        };
+        return Failure::before_changes(ErrorKind::Mismatch, message).hint(fix);
+    }
 
+    let step = outage.next_step();
     let doctor = mqctl!["doctor", name].comment("explains why the brokers won't start");
 
     let mut hints = Vec::new();
-    if matches!(step, NextStep::Decide(_) | NextStep::FixCause)
-        && let Some(cause) = find_cause(context, outage)
-    {
+    let needs_cause = matches!(step, NextStep::Decide(_) | NextStep::FixCause);
+    let errors = if needs_cause { doctors_errors(context, outage) } else { Vec::new() };
+    if let Some(cause) = first_cause(&errors) {
         message += &format!("\n  {}", cause.title);
         hints.push(Text::from(&cause.fix));
     } else if matches!(&step, NextStep::Decide(option) if option.strategy == Strategy::Replace) {
@@ -44,7 +53,9 @@ pub(crate) fn refusal(context: &Context, outage: &Outage, mut message: String) -
         NextStep::FixCause => if_cause_remains(outage),
     });
     if hints.is_empty() {
-        hints.push(doctor);
+        // If `doctor` has errors here, all its fixes lead back to a recovery.
+        let logs = mqctl!["logs", name].comment("shows what the brokers last reported");
+        hints.push(if errors.is_empty() { doctor } else { logs });
     }
 
     Failure { hints, ..Failure::before_changes(ErrorKind::Mismatch, message) }
@@ -63,22 +74,28 @@ pub(super) fn add_hints(context: &Context, outage: &Outage, failure: Failure) ->
 
 /// Returns `doctor`'s first error whose fix isn't a recovery, without the alternatives that are.
 pub(crate) fn find_cause(context: &Context, outage: &Outage) -> Option<Finding> {
+    first_cause(&doctors_errors(context, outage))
+}
+
+fn first_cause(errors: &[Finding]) -> Option<Finding> {
+    let cause = errors.iter().find(|it| !it.fix.runs_recovery())?.clone();
+    Some(Finding { fix: cause.fix.clone().without_alternatives(), ..cause })
+}
+
+fn doctors_errors(context: &Context, outage: &Outage) -> Vec<Finding> {
+    let Some(snapshot) = ask_doctor(context, outage) else { return Vec::new() };
+    let causes = group_by_cause(rules::findings(&snapshot)).into_iter().map(|group| group.finding);
+    causes.filter(Finding::is_error).collect()
+}
+
+fn ask_doctor(context: &Context, outage: &Outage) -> Option<Snapshot> {
     let release = &outage.release;
     let secrets = &credentials::to_compare(context, release).ok()?.secrets;
-    let snapshot = examine(context, &DoctorInput { release, secrets }).ok()?;
-
-    let causes = group_by_cause(rules::findings(&snapshot)).into_iter().map(|group| group.finding);
-    let mut errors = causes.filter(Finding::is_error);
-    let cause = errors.find(|it| !it.fix.runs_recovery())?;
-    Some(Finding { fix: cause.fix.clone().without_alternatives(), ..cause })
+    examine(context, &DoctorInput { release, secrets }).ok()
 }
 
 /// Starting over is only suggested if no data is within reach.
 fn if_cause_remains(outage: &Outage) -> Option<Text> {
-    if outage.is_downgraded() {
-        return None;
-    }
-
     let evidence = &outage.readings.evidence;
     if evidence.conclusion == Conclusion::Mixed || evidence.without_metadata().next().is_some() {
         let explain = mqctl!["explain", "METADATA-LOST"].offline();
@@ -91,6 +108,14 @@ fn if_cause_remains(outage: &Outage) -> Option<Text> {
             force_boot
                 .comment("goes back to the brokers you gave up on, and loses everything since"),
         );
+    }
+
+    if let Some(scale) = scale_to_all_members(outage) {
+        return Some(scale);
+    }
+
+    if outage.state.can_be_started() {
+        return Some(mqctl!["start", outage.release.profile.name].into());
     }
 
     // New volumes would run into the same quota or configuration.
@@ -107,4 +132,20 @@ fn if_cause_remains(outage: &Outage) -> Option<Text> {
 
     let (command, loss) = last_resort(&outage.release.profile.name, &outage.state);
     Some(command.comment(format!("last resort: {loss}")))
+}
+
+/// For a broker that joined during a hold, and was scaled away again by hand.
+fn scale_to_all_members(outage: &Outage) -> Option<Text> {
+    let Release { target, names, .. } = &outage.release;
+    let members = outage.evidence().nodes.iter().flat_map(BrokerEvidence::listed_members);
+    let ordinals = members.filter_map(|pod| BrokerPod::missing(pod).ordinal());
+    let size = ordinals.max()? + 1;
+
+    // Only the start gate keeps the given-up brokers from starting too.
+    let is_missing = (names.pods.len() + 1..=MAX_BROKERS as usize).contains(&size);
+    (is_missing && outage.state.awaits_replacements()).then(|| {
+        let size = size.to_string();
+        let scale = ["scale", "statefulset", &names.stateful_set, "--replicas", &size];
+        target.kubectl(&scale).comment("brings back the member that was scaled away")
+    })
 }

@@ -15,8 +15,10 @@ use crate::diagnosis::doctor::snapshot::last_change::ChangeHistory;
 use crate::diagnosis::finding::fix::{Action, Alternative, Impact};
 use crate::diagnosis::finding::{Finding, Fix, Risk};
 use crate::error::code::ErrorCode;
+use crate::live::state::BrokerPod;
 use crate::live::stored_revision::{Concern, warn_against_rollback};
 use crate::rabbitmq::versions::Series;
+use crate::text::{Subcommand, mqctl};
 
 /// Problems that a bad change can cause and that undoing it resolves, unlike damaged data, say.
 const UNDOABLE: [ErrorCode; 7] = [
@@ -56,6 +58,23 @@ pub(crate) fn to_revision(snapshot: &Snapshot, revision: u32) -> Result<Fix, Str
 
 /// Returns the fix that puts the brokers back on the `needed` series after a downgrade.
 pub(crate) fn go_forward(snapshot: &Snapshot, needed: Series) -> Fix {
+    let can_read_data = |tag: &&str| Series::parse(tag) >= Some(needed);
+    let tags: Vec<&str> = snapshot.cluster.pods.iter().filter_map(BrokerPod::tag).collect();
+
+    // If no pod has the older image, none has to be replaced, and that would overwrite evidence.
+    if let Some(tag) = tags.first().filter(|_| tags.iter().all(can_read_data)) {
+        let mut fix = apply(snapshot, &[Change::field(Place::Tag, &[], *tag)]);
+        fix.actions.retain(|action| match action {
+            Action::Run(_, Impact::DeletesPods(_)) => false,
+            Action::Run(wait, Impact::ReplacesPods) => {
+                wait.subcommand() != Some(Subcommand::Doctor)
+            }
+            _ => true,
+        });
+        return fix
+            .note(format!("puts {tag} back; `{}` can then start the brokers", mqctl!["recover"]));
+    }
+
     let change = snapshot.last_change.as_ref().filter(|it| it.previous_series() >= Some(needed));
     let Some((change, tag)) = change.and_then(|it| Some((it, it.previous_tag.as_deref()?))) else {
         let what = format!("go back to the image that last ran, with RabbitMQ {needed} or later");

@@ -4,9 +4,12 @@ use super::not_ready;
 use crate::diagnosis::catalog::ComputedFix;
 use crate::diagnosis::doctor::fixes::rollback;
 use crate::diagnosis::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
-use crate::diagnosis::finding::{Finding, pods_do};
+use crate::diagnosis::finding::{Finding, Fix, pods_do};
+use crate::diagnosis::outage::obstacle::OlderImage;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::versions::Series;
+
+const KEEP_VOLUMES: &str = "keep the volumes, which the newer version can still read";
 
 /// What shows that a broker's data is too new for it.
 enum Sign {
@@ -21,7 +24,7 @@ enum Sign {
 /// Source: RabbitMQ documentation, Upgrading RabbitMQ, "Downgrades"; seen going from 4.2.5 to 3.13.7.
 pub(super) fn newer_data(snapshot: &Snapshot) -> Option<Finding> {
     let brokers = snapshot.brokers_where(|broker| affects(snapshot, broker));
-    let first = brokers.first()?;
+    let Some(first) = brokers.first() else { return pending(snapshot) };
     let running = Series::parse(first.pod.tag()?)?;
 
     let pods = names(&brokers);
@@ -31,7 +34,7 @@ pub(super) fn newer_data(snapshot: &Snapshot) -> Option<Finding> {
             let title =
                 format!("{start} on RabbitMQ {running}, which can't read data from {written}");
             Finding::error(ErrorCode::VersionStep, title)
-                .evidence(format!("the volume has the feature flag `rabbitmq_{written}.0` enabled"))
+                .evidence(format!("the volume has a feature flag from {written} enabled"))
                 .fix(rollback::go_forward(snapshot, written))
         }
         Sign::History(previous) => {
@@ -42,7 +45,24 @@ pub(super) fn newer_data(snapshot: &Snapshot) -> Option<Finding> {
                 .fix(rollback::go_forward(snapshot, previous).note(condition))
         }
     };
-    Some(finding.subjects(pods).caution("keep the volumes, which the newer version can still read"))
+    Some(finding.subjects(pods).caution(KEEP_VOLUMES))
+}
+
+/// The older image hasn't reached a pod yet, because Kubernetes doesn't replace one that is waiting
+/// for its peers. A recovery would.
+fn pending(snapshot: &Snapshot) -> Option<Finding> {
+    let image = OlderImage::find(&snapshot.evidence, &snapshot.cluster, &snapshot.names)?;
+    let finding = Finding::error(ErrorCode::VersionStep, image.to_string())
+        .evidence(format!("the volumes have a feature flag from {} enabled", image.needed))
+        .fix(rollback::go_forward(snapshot, image.needed));
+    Some(finding.caution(KEEP_VOLUMES))
+}
+
+/// The fix for [`newer_data`], for a caller that has read volumes that `doctor` can't.
+pub(crate) fn put_image_back(snapshot: &Snapshot, needed: Series) -> Fix {
+    let mut fix = rollback::go_forward(snapshot, needed);
+    rollback::withhold_unsafe(snapshot, &mut fix);
+    fix
 }
 
 /// Whether [`newer_data`] explains why this broker isn't running.

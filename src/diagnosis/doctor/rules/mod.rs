@@ -13,6 +13,7 @@ use Rule::{Application, Broker, Forecast, Queue, Release, Several, Verdict};
 use applications::{backlog, connections, consumers, delays, links, losses, old_passwords};
 
 pub(super) use applications::old_passwords::explains as is_explained_by_rotation;
+pub(crate) use downgrade::put_image_back;
 
 mod access;
 mod alarms;

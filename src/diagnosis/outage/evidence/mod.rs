@@ -262,10 +262,9 @@ impl BrokerEvidence {
         }
         let series = Series::parse(tag)?;
 
-        // Every series since 4.0 enables a feature flag such as `rabbitmq_4.2.0`.
         let flags = self.reading.iter().flat_map(|reading| &reading.flags);
-        let versions = flags.filter_map(|flag| flag.trim_matches('\'').strip_prefix("rabbitmq_"));
-        versions.filter_map(Series::parse).max().filter(|written| *written > series)
+        let written = flags.filter_map(|flag| Series::of_flag(flag.trim_matches('\''))).max();
+        written.filter(|written| *written > series)
     }
 
     /// `None` if the broker could not be read.
