@@ -67,7 +67,8 @@ pub(super) fn replace_journal(live: &Live, problem: &Problem) -> Plan {
         .effects(["The history will be lost, and an interrupted operation can't be resumed"]),
     );
 
-    let journal = live.stored_journal.with_content(Journal::default());
+    let given_up = live.journal.given_up.clone();
+    let journal = live.stored_journal.with_content(Journal { given_up, ..Journal::default() });
     Plan {
         summary: "Start a new journal".to_owned(),
         warnings: vec![text!["to keep a copy of the old journal, first run: ", show]],

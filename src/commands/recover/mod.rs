@@ -19,7 +19,7 @@ use crate::operations::recovery::outage::{Outage, OutageQuery};
 use crate::operations::recovery::run::run_recovery;
 use crate::operations::recovery::selected_strategy::SelectedStrategy;
 use crate::operations::recovery::selection;
-use crate::operations::recovery::{give_up, way_forward};
+use crate::operations::recovery::{give_up, uninstalled, way_forward};
 use crate::text::Style;
 use crate::ui::output;
 use crate::ui::page::Page;
@@ -187,11 +187,19 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.
     let outage = outage.with_volumes(context, "recover", args.strategy.is_none())?;
     if matches!(args.strategy, None | Some(StrategyChoice::Auto))
-        && let Some(crash) = outage.unrecoverable_crash()
+        && let Some(obstacle) = outage.obstacle()
     {
         save_new_evidence(context, &outage)?;
-        let message = format!("no recovery strategy applies: {crash}");
+        let message = format!("no recovery strategy applies: {obstacle}");
         return Err(way_forward::refusal(context, &outage, message).into());
+    }
+
+    if let Some(plan) = uninstalled::hold_all(&outage.state, outage.evidence()) {
+        // The brokers are still down afterward.
+        return Ok(match context.run_plan(&plan)? {
+            ExitCode::Success if !context.globals.dry_run => ExitCode::PartialFailure,
+            outcome => outcome,
+        });
     }
 
     let request = pod.as_deref().map_or(Request::Any, |pod| Keep(pod).into());

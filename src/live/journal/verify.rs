@@ -1,10 +1,9 @@
 //! Checks the journal against objects that are harder to forge than a ConfigMap. These checks only
 //! make API calls while an operation is unfinished.
 
-use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::{Journal, Problem, StoredJournal};
+use super::{Journal, Problem, SavedStatefulSet, StoredJournal};
 use crate::kube::tools::Tools;
 use crate::kube::{kubectl, objects};
 use crate::live::state::ClusterState;
@@ -12,16 +11,17 @@ use crate::live::state::pod::image_parts;
 use crate::profile::Release;
 
 /// Discards any claim in the journal that can't be verified. If it concerns a StatefulSet or a
-/// pod, the whole journal becomes unusable.
-///
-/// # Errors
-/// kubectl can't be started.
-pub(crate) fn verify(tools: &Tools, release: &Release, state: &mut ClusterState) -> Result<()> {
-    if let Some(problem) = find_problem(tools, release, state)? {
+/// pod, the whole journal becomes unusable, except for the list of given-up brokers.
+pub(crate) fn verify(tools: &Tools, release: &Release, state: &mut ClusterState) {
+    let checked = check_names(release, &state.journal);
+    if let Err(problem) = checked.and_then(|()| check_templates(tools, release, state)) {
         let version = state.stored_journal.version().unwrap_or_default().to_owned();
         state.stored_journal = StoredJournal::Unusable { version, problem };
-        state.journal = Journal::default();
-        return Ok(());
+
+        let mut given_up = std::mem::take(&mut state.journal.given_up);
+        given_up.retain(|pod| release.names.is_broker_pod(pod));
+        state.journal = Journal { given_up, ..Journal::default() };
+        return;
     }
 
     if let Some(current) = &state.stateful_set {
@@ -35,14 +35,13 @@ pub(crate) fn verify(tools: &Tools, release: &Release, state: &mut ClusterState)
     if state.stored_journal.content().is_some() {
         state.stored_journal = state.stored_journal.with_content(state.journal.clone());
     }
-    Ok(())
 }
 
-fn find_problem(tools: &Tools, release: &Release, state: &ClusterState) -> Result<Option<Problem>> {
-    let Release { target, names, .. } = release;
-    let journal = &state.journal;
-    let damaged = |reason: &str| Ok(Some(Problem::Damaged(reason.to_owned())));
+fn damaged(reason: &str) -> Problem {
+    Problem::Damaged(reason.to_owned())
+}
 
+fn check_names(Release { names, .. }: &Release, journal: &Journal) -> Result<(), Problem> {
     let mut pods = journal
         .recovery
         .iter()
@@ -51,40 +50,60 @@ fn find_problem(tools: &Tools, release: &Release, state: &ClusterState) -> Resul
     if !pods.all(|pod| names.is_broker_pod(pod))
         || journal.stateful_sets().any(|saved| saved.name() != names.stateful_set)
     {
-        return damaged("it refers to objects that don't belong to the release");
+        return Err(damaged("it refers to objects that don't belong to the release"));
     }
+    Ok(())
+}
 
-    // A forged pod template would let its author run any pod, so it must match one of the
-    // StatefulSet's current or past templates.
+/// A forged pod template would let its author run any pod, so it must match one of the
+/// StatefulSet's current or past templates.
+fn check_templates(
+    tools: &Tools,
+    release: &Release,
+    state: &mut ClusterState,
+) -> Result<(), Problem> {
+    let journal = &mut state.journal;
     let is_repair = journal.recovery.as_ref().is_some_and(|it| it.details.repair.is_some());
     let template_of = |holder: &Value| privileged_parts(&holder["spec"]["template"], is_repair);
-
-    let current = state.stateful_set.as_ref().map(|set| template_of(&set.manifest));
-    let mut unverified: Vec<Value> =
-        journal.stateful_sets().map(|saved| template_of(saved.manifest())).collect();
-    unverified.retain(|template| Some(template) != current.as_ref());
-    if unverified.is_empty() {
-        return Ok(None);
-    }
-
-    // Kubernetes keeps each template in a ControllerRevision, even after an orphaning delete of the
-    // StatefulSet. Not even the `admin` role can create one.
-    let revisions = match tools.read(&kubectl::list_all(target, "controllerrevisions")).require() {
-        Ok(revisions) => revisions,
-        Err(failure) => return Ok(Some(Problem::Unverified(failure.message))),
+    let is_unknown = |saved: &SavedStatefulSet, known: &[Value]| {
+        saved.has_template() && !known.contains(&template_of(saved.manifest()))
     };
 
-    for revision in revisions {
-        let owner = objects::name(&revision).rsplit_once('-').map(|(owner, _hash)| owner);
-        if owner == Some(&names.stateful_set) {
-            let known = template_of(&revision["data"]);
-            unverified.retain(|template| *template != known);
+    let mut known = Vec::from_iter(state.stateful_set.as_ref().map(|it| template_of(&it.manifest)));
+    if journal.stateful_sets().any(|saved| is_unknown(saved, &known)) {
+        known.extend(fetch_past_templates(tools, release)?.iter().map(template_of));
+    }
+
+    // A hold can last for days, and an uninstall meanwhile takes the past templates along. The rest
+    // of the record says where the old brokers may still be running, so only the copy goes.
+    if !journal.given_up.is_empty() {
+        journal.saved_stateful_set.take_if(|saved| is_unknown(saved, &known));
+        if let Some(recovery) = &mut journal.recovery
+            && is_unknown(&recovery.stateful_set, &known)
+        {
+            recovery.stateful_set.drop_template();
         }
     }
-    if unverified.is_empty() {
-        return Ok(None);
+
+    let is_empty = journal.saved_stateful_set.as_ref().is_some_and(|it| !it.has_template());
+    if is_empty || journal.stateful_sets().any(|saved| is_unknown(saved, &known)) {
+        return Err(damaged("it contains a pod template that the StatefulSet never used"));
     }
-    damaged("it contains a pod template that the StatefulSet never used")
+    Ok(())
+}
+
+/// Kubernetes keeps each template in a `ControllerRevision`, even after an orphaning delete of the
+/// StatefulSet. Not even the `admin` role can create one.
+fn fetch_past_templates(tools: &Tools, release: &Release) -> Result<Vec<Value>, Problem> {
+    let Release { target, names, .. } = release;
+    let revisions = tools.read(&kubectl::list_all(target, "controllerrevisions")).require();
+    let mut revisions = revisions.map_err(|failure| Problem::Unverified(failure.message))?;
+
+    revisions.retain(|revision| {
+        let owner = objects::name(revision).rsplit_once('-').map(|(owner, _hash)| owner);
+        owner == Some(&names.stateful_set)
+    });
+    Ok(revisions.into_iter().map(|mut revision| revision["data"].take()).collect())
 }
 
 /// The parts of a template that determine a pod's privileges. Image tags are ignored for a repair,

@@ -26,6 +26,17 @@ pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Va
     })
 }
 
+/// Holds these pods back beyond the end of a plan. The ConfigMap also repeats the journal's list of
+/// `given_up` pods, in case the journal is lost.
+pub(crate) fn hold(name: &str, target: &Target, pods: &[String], given_up: &[String]) -> Op {
+    let mut gate = start_gate_config_map(name, target, pods);
+    gate["data"][GIVEN_UP_KEY] = json!(given_up.join("\n"));
+
+    let manifest = vec![StdinPart::Text(gate.to_string())];
+    kubectl::apply(target, &[Kind::ConfigMap.named(name)], manifest)
+        .with_effect(Effect::HoldsBrokers)
+}
+
 /// Opens one pod's start gate directly, because it would take a minute to notice a ConfigMap
 /// change.
 pub fn open_start_gate(target: &Target, pod: &str) -> Op {

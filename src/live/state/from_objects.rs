@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::{BrokerPod, BrokerSet, ClusterState, Existence, RetiredSecrets, SecretAnnotations};
 use crate::chart::ResourceNames;
 use crate::error::Failure;
+use crate::kube::kubectl::VOLUME_READER_LABEL;
 use crate::kube::objects::{self, ConfigMap, Namespace, SecretObject, Service, rabbitmq_cluster};
 use crate::live::credentials::tls_secret::TlsSecret;
 use crate::live::journal::StoredJournal;
@@ -60,6 +61,9 @@ impl ClusterState {
             rabbitmq_cluster::KIND => self.rabbitmq_cluster = Some(objects::read(object)?),
             "Pod" if names.volume_readers.iter().any(|reader| name == reader) => {
                 self.helper_pods.push(name.to_owned());
+            }
+            "Pod" if names.is_broker_pod(name) && is_helper_pod(object) => {
+                self.placeholder_pods.push(name.to_owned());
             }
             "Pod" if names.is_broker_pod(name) => {
                 self.add_pod(BrokerPod::read(object, &names.container)?);
@@ -143,6 +147,10 @@ impl ClusterState {
         }
         Ok(())
     }
+}
+
+fn is_helper_pod(pod: &Value) -> bool {
+    pod["metadata"]["labels"][VOLUME_READER_LABEL].is_string()
 }
 
 /// Reads the Erlang cookie and password from mqctl's Secret, including any pending rotation's.

@@ -12,7 +12,7 @@ use crate::engine::{Action, Condition, Plan, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
-use crate::kube::op::{Effect, Op};
+use crate::kube::op::Op;
 use crate::live::Live;
 use crate::live::journal::recovery::CutOffBroker;
 use crate::live::recovery;
@@ -140,6 +140,7 @@ impl Recovery<'_> {
             step = statefulset::remove(self.state, step);
         }
         step = stuck_pods::delete(self.state, step, &self.stuck_survivors());
+        step = stuck_pods::delete(self.state, step, &self.state.placeholder_pods);
         if !is_set_usable {
             step = statefulset::apply(self.state, step, &self.with_gate());
         }
@@ -159,12 +160,8 @@ impl Recovery<'_> {
         step.action(require_held(lost.clone()))
     }
 
-    /// The ConfigMap repeats the journal's list, in case the journal is lost.
     fn hold(&self, given_up: &[String]) -> Op {
-        let name = &self.names.start_gate;
-        let mut gate = recovery::start_gate_config_map(name, self.target, &self.details.lost);
-        gate["data"][recovery::GIVEN_UP_KEY] = json!(given_up.join("\n"));
-        self.apply_start_gate(&gate).with_effect(Effect::HoldsBrokers)
+        recovery::hold(&self.names.start_gate, self.target, &self.details.lost, given_up)
     }
 
     pub(super) fn delete_lost_pod(&self, step: Step, pod: &str) -> Step {

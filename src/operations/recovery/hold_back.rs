@@ -3,9 +3,8 @@
 
 use serde_json::{Value, json};
 
-use super::{Recovery, RecoveryInput};
-use crate::chart::ChartRef;
-use crate::diagnosis::outage::strategy::{self, Request, Strategy};
+use super::Recovery;
+use crate::diagnosis::outage::strategy::{self, Strategy};
 use crate::engine::{Condition, Danger, Loss, Step, Verb};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -15,9 +14,7 @@ use crate::live::recovery;
 use crate::live::state::PodState;
 use crate::operations::brokers::{start, statefulset, stuck_pods};
 use crate::operations::raw_objects::{pause_rollout, set_replicas};
-use crate::profile::Release;
 use crate::system::process::StdinPart;
-use crate::text::{Command, Text, mqctl, text};
 
 /// Consecutive ordinals of a StatefulSet.
 struct OrdinalRange {
@@ -137,14 +134,7 @@ impl Recovery<'_> {
     }
 
     pub(super) fn close_start_gate(&self, pods: &[String]) -> Op {
-        self.apply_start_gate(&recovery::start_gate_config_map(
-            &self.names.start_gate,
-            self.target,
-            pods,
-        ))
-    }
-
-    pub(super) fn apply_start_gate(&self, object: &Value) -> Op {
+        let object = recovery::start_gate_config_map(&self.names.start_gate, self.target, pods);
         kubectl::apply(
             self.target,
             &[Kind::ConfigMap.named(&self.names.start_gate)],
@@ -269,44 +259,5 @@ impl Recovery<'_> {
         let detail = "with all its replicas; running pods are kept";
         let step = Step::changes(Verb::RECREATE, format!("StatefulSet {set}"), detail);
         statefulset::recreate(self.state, step, &[], &manifest)
-    }
-}
-
-/// Returns the error for a missing StatefulSet. Only an installation recreates it, and that starts
-/// all brokers together. If this could lose data, the hints say how to hold the brokers back first.
-pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>) -> Failure {
-    let Release { profile, target, names } = input.release;
-    let name = &profile.name;
-    let missing =
-        format!("StatefulSet `{}` does not exist, and mqctl has no saved copy", names.stateful_set);
-
-    let Err(why) = strategy::evaluate(Strategy::Together, input.evidence, Request::Any).details
-    else {
-        return Failure::before_changes(ErrorKind::Mismatch, missing)
-            .hint(mqctl!["install", name].comment("creates it and starts all brokers together"));
-    };
-
-    let message =
-        format!("{missing}; installing would start all brokers together, which is unsafe: {why}");
-    let failure = Failure::before_changes(ErrorKind::Mismatch, message);
-    let install_and_recover = text![
-        mqctl!["install", name, "--timeout", "1m"],
-        "; once that times out, run ",
-        mqctl!["recover", name]
-    ];
-
-    if profile.chart == ChartRef::Builtin {
-        let print_pods = Command::new(["printf", r"%s\n"]).args(&names.pods);
-        let close_gate = target
-            .kubectl(&["create", "configmap", &names.start_gate])
-            .args(["--from-file=pods=/dev/stdin"]);
-        failure
-            .hint(text![print_pods, " | ", close_gate].comment("holds all brokers back"))
-            .hint(install_and_recover.comment("starts the newest first"))
-    } else {
-        let effect = format!("set this in the profile so that only {} starts", names.pods[0]);
-        failure
-            .hint(Text::setting(profile.in_order_setting()).comment(effect))
-            .hint(install_and_recover)
     }
 }

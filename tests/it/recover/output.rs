@@ -137,15 +137,6 @@ fn rejects_a_release_without_a_statefulset() {
     hint: mqctl install prodmq
           # creates it and starts all brokers together
     ");
-    assert_snapshot!(without_set(all_brokers_waiting()), @r"
-    error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy; installing would start all brokers together, which is unsafe: it would load prodmq-0's copy and lose queues and users created after it stopped; nothing was changed
-    hint: printf '%s\n' prodmq-0 prodmq-1 prodmq-2 | kubectl --context test --namespace rabbitmq create configmap prodmq-hold --from-file=pods=/dev/stdin
-          # holds all brokers back
-    hint: mqctl install prodmq --timeout 1m
-          once that times out, run
-          mqctl recover prodmq
-          # starts the newest first
-    ");
     let other = all_brokers_waiting();
     use_external_chart(&other, "bitnami", "");
     assert_snapshot!(without_set(other), @"

@@ -5,6 +5,7 @@ use crate::diagnosis::doctor::snapshot::Snapshot;
 use crate::diagnosis::finding::{Finding, Fix};
 use crate::diagnosis::way_to_profile::Way;
 use crate::error::code::ErrorCode;
+use crate::live::state::DEPLOY_WITHOUT_PODS;
 use crate::text::{Subcommand, mqctl};
 
 /// The commands in fixes that apply a profile.
@@ -30,6 +31,9 @@ pub(crate) fn adapt(snapshot: &Snapshot, finding: &mut Finding) {
         let expose = snapshot.target.expose(&names.pods[0], names.client_service());
         finding.fix =
             Fix::in_place(expose).note(format!("make the same change in {}", live.source()));
+    } else if deploys && !live.is_managed && snapshot.cluster.is_uninstalled_during_hold() {
+        finding.fix = Fix::manual(DEPLOY_WITHOUT_PODS)
+            .then(Fix::operation(mqctl!["recover", snapshot.profile.name]));
     } else if deploys {
         finding.fix = dispatch::reapply(snapshot);
     } else if finding.fix.runs_any(&NEED_PROFILE) {

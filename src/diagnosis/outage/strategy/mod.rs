@@ -172,12 +172,12 @@ pub fn evaluate(strategy: Strategy, evidence: &Evidence, request: Request<'_>) -
 
 /// Returns the least harmful strategy that mqctl may choose by itself.
 pub fn recommended(options: &[StrategyOption]) -> Option<&StrategyOption> {
-    let allowed = || options.iter().filter(|option| option.details.is_ok());
+    let allowed = || options.iter().filter(|it| it.details.is_ok() && !it.is_users_choice);
 
     // Forgetting a blank member deletes its empty queues, but simply starting it can wipe full
-    // ones.
-    let forget = allowed().find(|option| option.strategy == Strategy::Forget);
-    forget.or_else(|| allowed().find(|option| !option.is_users_choice))
+    // ones. And closing an open fence comes before replacing the brokers behind it.
+    let urgent = allowed().find(|it| matches!(it.strategy, Strategy::Forget | Strategy::GiveUp));
+    urgent.or_else(|| allowed().next())
 }
 
 /// Returns the least harmful way to get clients served now, from the broker that the user wants to

@@ -10,13 +10,11 @@ pub(super) fn evaluate(evidence: &Evidence, request: Request<'_>) -> Evaluation 
         let lost = vec![broker_to_discard(evidence, request)?];
         let risk = loss_of_queues(&lost);
         (lost, risk)
-    } else if evidence.is_waiting_for_replacements() {
+    } else if evidence.is_fence_closed().is_some() {
+        // The fence may be open, as on a broker that was added since. Replacing opens it anyway.
         (given_up, "their old data is never used again".to_owned())
     } else {
-        return Err(
-            "the remaining brokers must first be serving clients, with the old ones fenced off"
-                .to_owned(),
-        );
+        return Err("the remaining brokers must first be serving clients".to_owned());
     };
 
     let discards = |pod: &str| lost.iter().any(|lost| lost == pod);
