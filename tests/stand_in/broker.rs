@@ -7,10 +7,14 @@ use sha2::{Digest as _, Sha256};
 
 use crate::cluster::Cluster;
 use crate::kubectl::pods_of;
+use crate::membership::{self, Membership};
 use crate::{Call, Reply};
 
 pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     let pod = call.words().into_iter().skip(1).find(|word| !word.starts_with('-')).unwrap();
+    if Membership::read(cluster).is_some() && !cluster.has(&format!("pod.{pod}")) {
+        return Some(pod_not_found(pod));
+    }
     if let Some(function) = call.function() {
         return Some(match call_function(cluster, pod, function, &call.input())? {
             Ok(json) => Reply::success(format!("mqctl {json}\n")),
@@ -19,11 +23,8 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     }
 
     if call.is_probe() {
-        return Some(
-            cluster
-                .text(&format!("probe.{pod}"))
-                .map_or_else(|| Reply::failure("no probe"), Reply::success),
-        );
+        let probe = membership::probe(cluster, pod);
+        return Some(probe.map_or_else(|| Reply::failure("no probe"), Reply::success));
     }
     if call.stdin.contains("find_denied()") {
         let verdict = cluster.text(&format!("data-access.{pod}"));
@@ -41,6 +42,10 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     }
     write_feature_flags(cluster, pod, &call.stdin);
     Some(Reply::default())
+}
+
+fn pod_not_found(pod: &str) -> Reply {
+    Reply::failure(format!("Error from server (NotFound): pods \"{pod}\" not found"))
 }
 
 fn call_function(
@@ -177,16 +182,19 @@ fn call_function(
 /// credentials.
 fn status(cluster: &Cluster, pod: &str, input: &Value) -> Result<Value, Reply> {
     if !cluster.has(&format!("pod.{pod}")) {
-        return Err(Reply::failure(format!(
-            "Error from server (NotFound): pods \"{pod}\" not found"
-        )));
+        return Err(pod_not_found(pod));
     }
     let unreachable = format!(
         "Error: unable to perform an operation on node 'rabbit@{pod}'. Please see diagnostics information"
     );
+    let membership = Membership::read(cluster).filter(|_| !pod.starts_with("prodmq-next-"));
     let mut status = cluster
         .json(&format!("answer.{pod}"))
+        .filter(|_| !membership.as_ref().is_some_and(|it| it.is_down(pod)))
         .ok_or(Reply { code: 69, ..Reply::failure(unreachable) })?;
+    if let Some(membership) = membership {
+        membership.report(&mut status, ["members", "up"]);
+    }
 
     let decode = |key| {
         credential(cluster, key).map(|text| STANDARD.decode(text).unwrap()).unwrap_or_default()
@@ -294,7 +302,11 @@ fn queues(cluster: &Cluster, with_counts: bool) -> Value {
         })
     };
     let queues: Vec<Value> = (1..=37).filter(|_| with_counts).map(queue).collect();
-    json!({"brokers": brokers, "running": brokers, "silent": [], "stoppedVhosts": [], "queues": queues})
+    let mut listing = json!({"brokers": brokers, "running": brokers, "silent": [], "stoppedVhosts": [], "queues": queues});
+    if let Some(membership) = Membership::read(cluster) {
+        membership.report(&mut listing, ["brokers", "running"]);
+    }
+    listing
 }
 
 /// The same 37 queues, for the comparison before and after a change.

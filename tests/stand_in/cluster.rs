@@ -140,9 +140,16 @@ impl Cluster {
 
     /// Creates a pod as the chart defines it.
     pub(crate) fn create_pod(&self, file: &str) {
-        if let Some(pod) = self.in_world(&format!("chart/{file}")) {
+        if let Some(pod) = self.held_pod(file).or_else(|| self.in_world(&format!("chart/{file}"))) {
             self.write(file, &pod);
         }
+    }
+
+    /// What the pod looks like instead, if the hold lists it and the test cares about that.
+    pub(crate) fn held_pod(&self, file: &str) -> Option<String> {
+        let pod = self.in_world(&format!("while-held.{file}"))?;
+        let hold = self.object("configmap.prodmq-hold")?;
+        hold.data.get("pods")?.lines().any(|name| file == format!("pod.{name}")).then_some(pod)
     }
 
     /// Makes all of the chart's pods ready, with brokers that respond to the probe.

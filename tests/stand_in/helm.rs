@@ -218,7 +218,7 @@ fn upgrade(cluster: &Cluster, call: &Call) -> Reply {
             .replacen("REVISION", &revision.to_string(), 1)
             .replacen(r#""version":"4.3.8""#, &format!(r#""version":{}"#, json!(version)), 1)
             .replacen(r#""storage":"8Gi""#, &format!(r#""storage":{}"#, json!(size)), 1);
-        cluster.write(&file, &text);
+        cluster.write(&file, &cluster.held_pod(&file).unwrap_or(text));
     }
 
     // mqctl recognizes its own revision by this time. Snapshots need a fixed one.

@@ -15,10 +15,12 @@
 //! | `cluster/KIND.NAME` | one object per file |
 //! | `cluster/release` | what `helm list` prints |
 //! | `cluster/answer.POD`, `probe.POD`, `log.POD`, `previous.POD` | a broker's status, probe output and logs |
+//! | `cluster/members` | if it exists, the brokers' responses follow their pods |
 //! | `cluster/helper-status.ORDINAL` | the status that a new helper pod gets |
 //! | `cluster/denials` | pairs of a pattern for a pod's JSON, and the error for a dry run of such a pod |
 //! | `cluster/dry-run.KIND` | the error for a dry run of such an object, until Helm takes over its fields |
 //! | `chart/` | what `helm upgrade` puts into the cluster |
+//! | `while-held.pod.POD` | what that pod is created as while the hold lists it |
 //! | `unread-values` | JSON pointers to the values that the chart ignores |
 //! | `deleted` | each object that kubectl was asked to delete |
 //! | `revisions` | the StatefulSets' pod template history |
@@ -42,6 +44,7 @@ mod kubeconfig;
 mod kubectl;
 mod lease;
 mod logs;
+mod membership;
 mod proxy;
 pub mod status;
 mod trial;
@@ -211,6 +214,9 @@ fn answer(cluster: &Cluster, call: &Call) -> Reply {
     };
     if let Some(controller) = controller {
         controller.react(cluster, call);
+    }
+    if let Some(membership) = membership::Membership::read(cluster).filter(|_| call.is_change()) {
+        membership.update(cluster, call);
     }
 
     reply.unwrap_or_else(|| {

@@ -47,11 +47,8 @@ fn of_helper_pods(cluster: &Cluster) -> Reply {
     let mut output = String::new();
     for file in cluster.files("pod.") {
         let Some((_, ordinal)) = file.split_once("-mqctl-reader-") else { continue };
-        for line in cluster
-            .text(&format!("probe.prodmq-{ordinal}"))
-            .unwrap_or_default()
-            .split_inclusive('\n')
-        {
+        let probe = crate::membership::probe(cluster, &format!("prodmq-{ordinal}"));
+        for line in probe.unwrap_or_default().split_inclusive('\n') {
             output += &format!("[pod/{}/reader] {line}", &file["pod.".len()..]);
         }
     }

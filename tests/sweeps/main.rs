@@ -16,6 +16,7 @@
 #![allow(clippy::print_stdout, reason = "a failed test shows what it printed")]
 #![allow(unreachable_pub, reason = "a test binary has no public API")]
 
+mod by_hand;
 mod calls;
 mod commands;
 mod connection;
@@ -23,8 +24,12 @@ mod dry_runs;
 mod failed_reads;
 mod hazards;
 mod interruptions;
+mod left_behind;
+mod losses;
+mod pairs;
 mod second_runs;
 mod states;
+mod ways_out;
 
 #[expect(dead_code, reason = "the other transcripts use the rest")]
 #[path = "../it/fixtures/mod.rs"]

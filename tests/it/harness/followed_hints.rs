@@ -47,7 +47,7 @@ impl World {
     }
 }
 
-fn error_of(run: &Transcript) -> Option<&str> {
+pub fn error_of(run: &Transcript) -> Option<&str> {
     run.stderr.lines().find(|line| line.starts_with("error: "))
 }
 
@@ -82,7 +82,7 @@ fn suggestions(run: &Transcript) -> Vec<Suggestion> {
 }
 
 /// Leaves out the flags that only say where and how to run a command.
-fn essentials(args: &[String]) -> Vec<String> {
+pub fn essentials(args: &[String]) -> Vec<String> {
     let mut kept = Vec::new();
     let mut args = args.iter();
     while let Some(arg) = args.next() {

@@ -241,6 +241,15 @@ impl World {
         }
     }
 
+    /// Adds another world's rules after this one's.
+    #[allow(dead_code, reason = "only the sweeps use it")]
+    pub fn add_rules_of(&self, other: &Self) {
+        for number in 0..other.files_below("rules").len() {
+            let bytes = fs::read(other.path(&format!("rules/{number}"))).unwrap();
+            self.write_rule(&serde_json::from_slice(&bytes).unwrap());
+        }
+    }
+
     /// Lets a call that the stand-in doesn't know fail the command, but not the test.
     pub fn allow_unforeseen_calls(&self) {
         symlink("/dev/null", self.path("unforeseen")).unwrap();
