@@ -74,3 +74,13 @@ fn gives_no_all_clear_if_an_application_is_missing() {
     let run = world.run(&[&REPLACE[..], &CONFIRM].concat()).assert_exit(5);
     assert!(!run.stdout.contains("is back up"), "{run}");
 }
+
+#[test]
+fn says_to_start_a_stopped_release_first() {
+    let world = World::installed();
+    world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
+
+    let refused = world.run(&[&REPLACE[..], &CONFIRM].concat()).assert_exit(78);
+    assert_eq!(refused.hint(), "mqctl start prodmq");
+    world.run(&["start", "prodmq", "--yes"]).assert_exit(0);
+}
