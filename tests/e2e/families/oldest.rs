@@ -56,6 +56,13 @@ fn forgets_a_lost_broker(world: &mut World) {
 }
 
 fn lose_the_newest_volume(world: &World) {
+    // A broker doesn't always get a copy of this table when it joins.
+    for pod in ["mq-0", "mq-1"] {
+        let copy = "mnesia:add_table_copy(rabbit_node_maintenance_states, node(), disc_copies).";
+        eval(world, pod, copy);
+        eval(world, pod, "mnesia:sync_log().");
+    }
+
     let set = Removed::new(world, NAME);
     halt(world, &["mq-0"]);
     halt(world, &["mq-1"]);
