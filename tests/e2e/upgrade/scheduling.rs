@@ -6,6 +6,7 @@ use crate::drill::advice::shell;
 use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::findings::until_first;
 use crate::harness::messages::{drain, with_messages};
+use crate::harness::outage::BOOT;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
@@ -31,7 +32,7 @@ pub(super) fn tests() -> Vec<Test> {
 
 fn on_a_cordoned_node(world: &mut World, node: &str) {
     world.set_field("/configuration", json!("heartbeat = 45"));
-    let pods = world.namespace.pods();
+    let uid = world.namespace.object("pod", "mq-0")["metadata"]["uid"].take();
     let cordon = Cordon::of(world, node);
 
     // The namespace's admin can't read nodes.
@@ -41,17 +42,20 @@ fn on_a_cordoned_node(world: &mut World, node: &str) {
     world.mqctl(&["stop", NAME, "--dry-run"]).expect(0);
     world.mqctl(&["restart", NAME, "--yes"]).expect(78).assert_stderr(&["which is cordoned"]);
     let refused = world.mqctl(&UPGRADE).expect(78).assert_stderr(&["which is cordoned"]);
-    assert_eq!(world.namespace.pods(), pods);
 
     let hint = hints::pasteable(&refused.stderr).next().expect("a hint");
     World::run(&mut shell(world, hint)).expect(0);
-    world.mqctl(&["plan", NAME]).expect(0);
-    drop(cordon);
+
+    // This time the plan passes, and the node is cordoned during the trial.
+    let mut upgrade = world.start(&UPGRADE);
+    upgrade.wait_for_stderr("Test the change", BOOT);
+    world.namespace.kubectl(&["cordon", node]);
+    upgrade.wait(BOOT).expect(78).assert_stderr(&["A trial broker started", "which is cordoned"]);
+    assert_eq!(world.namespace.object("pod", "mq-0")["metadata"]["uid"], uid);
 
     // A drain doesn't ask mqctl.
-    let cordon = Cordon::of(world, node);
     world.namespace.kubectl(&["delete", "pod", "mq-0"]);
-    let fix = until_first(world, "UNSCHEDULABLE")["fix"].take();
+    let fix = until_first(world, "UNSCHEDULABLE")["findings"][0]["fix"].take();
     let fix = fix.as_str().expect("a fix");
     assert!(fix.contains(&format!("uncordon {node}")), "{fix}");
     World::run(&mut shell(world, fix)).expect(0);
