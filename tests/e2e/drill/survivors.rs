@@ -36,16 +36,13 @@ fn two_of_four(release: &mut Release) {
     let survivors = ledger.avoiding(&LOST);
     survivors.write_through("mq-3");
 
-    // The trial broker can't catch this one, because it only locks out the real clients.
-    let working = world.profile.clone();
+    // The trial broker lets this through, so it has to be rolled back.
     world.set_field("/configuration", json!("disk_free_limit.absolute = 900GB"));
-    let failed = world.mqctl(&UPGRADE).expect(78);
-    eprintln!("{}", failed.summary());
-    world.profile = working;
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["the survivors are ready again"]);
 
     world.set_field("/configuration", json!("heartbeat = 33"));
     world.add_fields(json!({"storage": {"size": "9Gi"}}).as_object().expect("fields").clone());
-    eprintln!("{}", world.mqctl(&UPGRADE).expect(0).summary());
+    world.mqctl(&UPGRADE).expect(0);
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 
     let loss = Loss { classic_queues_of: LOST.map(str::to_owned).into(), ..Loss::default() };
@@ -79,7 +76,6 @@ pub(super) fn cure_memory_alarm(release: &mut Release, pod: &str) {
     advised.follow(world, &alarm);
 
     let transcript = advised.transcript();
-    eprintln!("{transcript}");
     assert!(!transcript.contains("error:"), "{transcript}");
     assert_ne!(memory_limit(world, pod), before, "{transcript}");
     assert_eq!(find_alarm(world), None);
