@@ -333,7 +333,15 @@ fn require_hold_kept(
         }
         _ => Some(Gap::Unknown),
     };
-    gap.map_or(Ok(()), |gap| Err(gap.refusal(release)))
+    let Some(gap) = gap else { return Ok(()) };
+
+    // After an uninstall, `recover` would only lead back to this installation.
+    let mut failure = gap.refusal(release);
+    if deployed.is_empty() {
+        let undo = "take that change out of the profile until those brokers are replaced";
+        failure.hints = vec![undo.into()];
+    }
+    Err(failure)
 }
 
 /// Some charts only render with the real secrets, so a refusal would leave no way forward.

@@ -279,6 +279,11 @@ impl ClusterState {
         lease.is_expired && has_succeeded && is_same_run
     }
 
+    /// Goes by the objects too, because not every command asks Helm.
+    fn is_uninstalled(&self) -> bool {
+        !self.release.is_present() && self.stateful_set.is_none() && self.services.is_empty()
+    }
+
     /// Without a profile, `migrate --retire` stops a release, and `delete` cannot finish that.
     fn retires_by_stopping(&self) -> bool {
         let is_stopped = self.journal.stop.is_some();
@@ -312,6 +317,9 @@ impl Unfinished {
             OperationKind::Install => ("an installation", mqctl!["install", name]),
             OperationKind::InstallWithoutChart => {
                 ("an installation", mqctl!["install", name, "--without-chart"])
+            }
+            OperationKind::Upgrade if state.is_uninstalled() => {
+                ("an upgrade", mqctl!["install", name])
             }
             OperationKind::Upgrade => ("an upgrade", mqctl!["upgrade", name]),
             OperationKind::RecreateStatefulSet => {

@@ -30,15 +30,16 @@ pub(crate) fn start(live: &Live) -> Result<Step, Failure> {
     let set = require_installed(live.release(), live)?;
     let size = live.size();
 
-    let brokers = count(size, "broker");
-    let order = match size {
+    // The pods of given-up brokers are created too, but stop at the start gate.
+    let starting = live.release().members();
+    let order = match starting {
         1 => "",
         _ if set.parallel => "all at once",
         _ => "one at a time",
     };
-    let mut step = Step::changes(Verb::START, &brokers, order)
+    let mut step = Step::changes(Verb::START, count(starting, "broker"), order)
         .run(scale(target, size).with_effect(Effect::StartsBrokers))
-        .done(format!("Scaled the StatefulSet to {brokers}"));
+        .done(format!("Scaled the StatefulSet to {}", count(size, "broker")));
 
     if set.replicas == 0 {
         if !set.spec.volume_claim_templates.is_empty() && live.claims.is_empty() {

@@ -102,7 +102,8 @@ pub(crate) fn select_if_allowed(
 
     let message = format!("cannot use the `{}` strategy: {why}", option.strategy.word());
     if outage.evidence().healthy() {
-        return Err(Failure::before_changes(ErrorKind::Mismatch, message).into());
+        let status = mqctl!["status", outage.release.profile.name].comment("lists the brokers");
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(status).into());
     }
     Err(way_forward::refusal(context, outage, message).into())
 }

@@ -118,6 +118,11 @@ fn if_cause_remains(outage: &Outage) -> Option<Text> {
         return Some(mqctl!["start", outage.release.profile.name].into());
     }
 
+    // Without a StatefulSet, unread volumes prove nothing. An install comes first.
+    if outage.state.manifest().is_none() && !outage.state.claims.is_empty() {
+        return None;
+    }
+
     // New volumes would run into the same quota or configuration.
     let is_blocked = evidence.nodes.iter().any(|node| node.absence == Some(Absence::Blocked))
         && !outage.state.pods.iter().any(BrokerPod::waits_for_volume_node);

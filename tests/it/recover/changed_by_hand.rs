@@ -8,7 +8,7 @@ use crate::fixtures::commands::{FORCE_BOOT, RECOVER_AUTO};
 use crate::fixtures::outages::{
     RUNNING_VM, all_brokers_waiting, mnesia_probe, strand_pod, two_brokers_given_up, two_nodes_lost,
 };
-use crate::fixtures::releases::without_mqctl;
+use crate::fixtures::releases::{healthy_release, without_mqctl};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
@@ -309,4 +309,35 @@ fn recover_holds_all_brokers_back_if_an_install_would_lose_data() {
     assert_eq!(world.run(&RECOVER_AUTO).assert_exit(78).hint(), "mqctl install prodmq");
 
     assert_eq!(world.run(&INSTALL).assert_exit(3).hint(), "mqctl recover prodmq");
+}
+
+#[test]
+fn after_an_uninstall_no_hint_gives_up_on_the_volumes() {
+    let world = World::installed();
+    remove_chart_objects(&world);
+
+    for command in [&FORCE_BOOT[..], &REPLACE] {
+        let run = world.run(command).assert_exit(78);
+        assert!(run.stderr.contains("mqctl install prodmq"), "{run}");
+        assert!(!run.stderr.contains("rebuild") && !run.stderr.contains("from reading"), "{run}");
+    }
+}
+
+#[test]
+fn install_finishes_an_upgrade_of_an_uninstalled_release() {
+    let world = World::installed();
+    world.record("operation", &json!("upgrade"));
+    remove_chart_objects(&world);
+
+    let run = world.run(&["restart", "prodmq", "--yes"]).assert_exit(78);
+    assert!(run.stderr.contains("an upgrade of"), "{run}");
+    assert_eq!(run.hint(), "mqctl install prodmq");
+    world.run(&INSTALL).assert_exit(0);
+}
+
+#[test]
+fn replacing_a_broker_that_does_not_exist_has_a_hint() {
+    let world = healthy_release();
+    let run = world.run(&[&REPLACE[..], &["--broker", "7"]].concat()).assert_exit(78);
+    assert_eq!(run.hint(), "mqctl status prodmq", "{run}");
 }

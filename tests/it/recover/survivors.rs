@@ -384,3 +384,30 @@ fn survivors_that_were_scaled_to_zero_only_need_a_start() {
     let plan = world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(!plan.stdout.contains("DESTRUCTIVE"), "{plan}");
 }
+
+#[test]
+fn after_an_uninstall_a_change_that_drops_the_gate_has_to_go() {
+    let edit = |manifest: &str| manifest.replace("- name: start-gate\n", "- name: setup\n");
+    let world = wanting(with_survivors(&PODS[..1]), MORE_MEMORY, edit);
+    let pods = PODS.map(|pod| format!("pod.{pod}"));
+    let services = ["service.prodmq", "service.prodmq-headless"];
+    let others = ["release", SET, "serviceaccount.prodmq", "configmap.prodmq-config"];
+    for file in pods.iter().map(String::as_str).chain(services).chain(others) {
+        world.remove(&format!("cluster/{file}"));
+    }
+    world.write("cluster/template", &edit(&rendered_manifest("builtin")));
+
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
+    assert!(run.hint().starts_with("take that change out of the profile"), "{run}");
+    assert!(!run.stderr.contains("mqctl recover"), "{run}");
+}
+
+#[test]
+fn start_counts_only_the_survivors() {
+    let world = with_survivors(&PODS[..1]);
+    edit_object(&world, SET, |set| set["spec"]["replicas"] = 0.into());
+    PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
+
+    let run = world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(run.stdout.contains("Start 1 broker") && !run.stdout.contains("Start 3"), "{run}");
+}
