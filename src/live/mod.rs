@@ -33,5 +33,6 @@ pub mod references;
 pub(crate) mod refusals;
 pub(crate) mod rendered;
 pub(crate) mod rescheduling;
+pub(crate) mod scaled_away;
 pub mod state;
 pub(crate) mod stored_revision;

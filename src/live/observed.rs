@@ -180,6 +180,10 @@ impl ClusterState {
 
     /// The number of brokers the release has when it's running.
     fn size(&self, profile: &Profile) -> u32 {
+        if let Some(size) = self.size_before_scaling {
+            return size;
+        }
+
         // A recovery lowers `replicas` to hold brokers back. A broker that was added since counts.
         let recovery = self.journal.recovery.as_ref();
         if let Some(size) =

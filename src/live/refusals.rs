@@ -48,6 +48,25 @@ fn scaled_to_zero(profile: &Profile, state: &ClusterState, message: &str) -> Fai
         .hint(state.start_command(profile).comment("then try again"))
 }
 
+/// For a command that would otherwise take the remaining brokers for the whole cluster.
+///
+/// # Errors
+/// `kubectl scale` has removed the pods of some members (exit code 78).
+pub(crate) fn require_all_members(release: &Release, state: &ClusterState) -> Result<(), Failure> {
+    let Some((size, set)) = state.size_before_scaling.zip(state.stateful_set.as_ref()) else {
+        return Ok(());
+    };
+
+    let message = format!(
+        "`{}` was scaled to {} of {size} brokers, but the others are still members, and may have \
+         queues and messages",
+        release.name(),
+        set.replicas
+    );
+    let start = mqctl!["start", release.profile.name];
+    Err(refusal(ErrorCode::FewerNodes, &message).hint(start.comment("brings them back")))
+}
+
 /// Returns the release's StatefulSet.
 ///
 /// # Errors

@@ -9,12 +9,14 @@ use crate::definitions::harm::PermissionChanges;
 use crate::diagnosis::finding::Fix;
 use crate::diagnosis::way_to_profile::Way;
 use crate::engine::Plan;
+use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::error::{ErrorKind, Failure};
+use crate::error::{ErrorKind, Failure, failure_of};
 use crate::helm;
 use crate::helm::manifest_diff::{is_kept, object_name};
 use crate::kube::objects;
 use crate::kube::objects::manifest::Manifest;
+use crate::live::refusals::require_all_members;
 use crate::live::state::{Unfinished, helm_records};
 use crate::live::{Live, discovery};
 use crate::operations::definitions::compare::{Broker, fetch_cut_offs};
@@ -131,7 +133,8 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
 /// A migration continues the way it began.
 ///
 /// # Errors
-/// The flags contradict an interrupted switch, or the profile has another chart than the release.
+/// The flags contradict an interrupted switch, the profile has another chart than the release, or
+/// members were scaled away.
 fn is_in_place(args: &MigrateArgs, live: &Live) -> Result<bool, Failure> {
     let profile = &live.release().profile;
     let chart = args.to_chart.as_deref();
@@ -149,6 +152,7 @@ fn is_in_place(args: &MigrateArgs, live: &Live) -> Result<bool, Failure> {
     {
         return Err(failure);
     }
+    require_all_members(live.release(), live)?;
 
     Ok(allows_switch
         && chart.is_some()
@@ -204,7 +208,8 @@ fn side_by_side(
         local,
         Mode::Apply(DeployCommand::Install),
         OptIns::default(),
-    )?;
+    )
+    .map_err(|error| if new.draft.is_some() { without_new_profile(error) } else { error })?;
 
     // If an earlier run installed the new release, find out what it's still missing.
     let endpoint = endpoint(&new.release, &new.release.names.pods[0]);
@@ -278,6 +283,16 @@ fn side_by_side(
         plan.warnings.push(warning.into());
     }
     context.run_plan(plan.with_secrets(&mut installation.credentials.secrets))
+}
+
+/// An installation's hints for objects that already exist need a profile, which isn't written yet.
+fn without_new_profile(error: anyhow::Error) -> anyhow::Error {
+    if failure_of(&error).is_none_or(|failure| failure.code != Some(ErrorCode::Ownership)) {
+        return error;
+    }
+
+    let hints = vec!["use --as to give the new release another name".into()];
+    Failure { hints, ..Failure::from_error(error) }.into()
 }
 
 /// The steps to a profile, if that's all that keeps the release from switching charts in place.

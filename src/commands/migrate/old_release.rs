@@ -39,7 +39,8 @@ pub(super) struct SourceRelease<'a> {
 
 impl<'a> SourceRelease<'a> {
     pub(super) fn observe(context: &Context, release: &Release) -> Result<Live> {
-        let live = lease::observe_when_free(context, &StateQuery::new(release, &PERMISSIONS))?;
+        let query = StateQuery::new(release, &PERMISSIONS).counting_members();
+        let live = lease::observe_when_free(context, &query)?;
         require_permissions(&live, &release.target)?;
         Ok(live)
     }

@@ -5,6 +5,7 @@ use super::queue_faults::{self, QueueFault};
 use crate::diagnosis::finding::{Finding, Fix, pods_do};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
+use crate::live::scaled_away::size_with_all_members;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::rabbitmq::serving::{RaftRole, Serving};
 use crate::rabbitmq::{BrokerStatus, pod_of};
@@ -19,6 +20,23 @@ const SETTLED: u64 = 20;
 type Side<'a> = Vec<(&'a str, &'a BrokerStatus)>;
 
 impl<'a> Health<'a> {
+    /// The remaining brokers all see each other, so they would otherwise pass for a whole cluster.
+    pub(super) fn scaled_away(&self) -> Option<Finding> {
+        let down = self.running().flat_map(|(_, answer)| {
+            let is_down = |it: &&String| answer.up.as_ref().is_some_and(|up| !up.contains(it));
+            answer.members.iter().flatten().filter(is_down)
+        });
+        let size = size_with_all_members(self.target, self.names, down)?;
+
+        let set = &self.names.stateful_set;
+        let scale = ["scale", "statefulset", set, "--replicas", &size.to_string()];
+        let title = format!("`{set}-{}` is a member of the cluster, but was scaled away", size - 1);
+        let finding = Finding::error(ErrorCode::FewerNodes, title)
+            .evidence("it still counts toward majorities, and its classic queues are unavailable")
+            .fix(Fix::in_place(self.target.kubectl(&scale)));
+        Some(finding)
+    }
+
     /// Source: RabbitMQ documentation, Clustering and Network Partitions.
     pub(super) fn partition(&self) -> Option<Finding> {
         let by_network = self.sides(|answer| answer.reachable.as_ref());

@@ -97,6 +97,7 @@ impl<'a> Health<'a> {
         let mut problems = Vec::new();
         problems.extend(recreation::find(self));
         problems.extend(self.unfinished_operations());
+        problems.extend(self.scaled_away());
         problems.extend(self.lost_nodes());
         problems.extend(self.partition());
         problems.extend(self.hung_brokers());

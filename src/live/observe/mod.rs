@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 
 use super::deployed::Deployed;
 use super::state::{Existence, VolumeClaim, read_secret, volume_claim};
-use super::{Live, data_location};
+use super::{Live, data_location, scaled_away};
 use crate::helm;
 use crate::kube::kubectl;
 use crate::kube::objects::manifest::Manifest;
@@ -42,6 +42,16 @@ impl Live {
         // Pods and claims are fetched by name, and the profile didn't cover all of them.
         if live.size() > desired.profile.replicas {
             live = query.fetch(tools, live.release())?;
+        }
+        if query.counts_members
+            && let Some(size) = scaled_away::fetch_size(tools, &live, &desired.profile)?
+        {
+            if size > desired.profile.replicas {
+                live = query.fetch(tools, &live.release().with_size(size))?;
+            }
+            let mut state = live.into_state();
+            state.size_before_scaling = Some(size);
+            live = Self::new(desired, state);
         }
 
         if live.storage_class.is_missing() {

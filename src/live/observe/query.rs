@@ -57,6 +57,7 @@ impl StateReads {
 
 /// The release to observe, and the permissions to check.
 #[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "each adds or skips an independent read")]
 pub(crate) struct StateQuery<'a> {
     pub(crate) release: &'a Release,
     pub(crate) storage_class: Option<&'a str>,
@@ -71,6 +72,8 @@ pub(crate) struct StateQuery<'a> {
     /// Also counts cluster members that were scaled down by hand, and finds helper pods that an
     /// earlier recovery left behind.
     pub(crate) is_for_recovery: bool,
+    /// Asks the brokers whether `kubectl scale` has removed members, and counts those too.
+    pub(crate) counts_members: bool,
 }
 
 impl<'a> StateQuery<'a> {
@@ -82,7 +85,13 @@ impl<'a> StateQuery<'a> {
             asks_helm: true,
             lists_leftovers: false,
             is_for_recovery: false,
+            counts_members: false,
         }
+    }
+
+    /// For a command that stops, starts or empties the whole cluster.
+    pub(crate) fn counting_members(self) -> Self {
+        Self { counts_members: true, ..self }
     }
 
     /// Runs all calls in parallel. `named` supplies the pod and claim names.

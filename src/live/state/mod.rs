@@ -145,6 +145,9 @@ pub struct ClusterState {
     pub are_former_claims_hidden: bool,
     /// The StatefulSet's name in the deployed release, if the profile has a different one.
     pub renamed_from: Option<String>,
+    /// The size of the cluster, if `kubectl scale` has removed the pods of some members. Only known
+    /// if the query `counts_members`.
+    pub size_before_scaling: Option<u32>,
     /// The Argo CD or Flux objects that manage the release. `status` and `doctor` only need
     /// `sync_objects`.
     pub git_syncs: Vec<GitSync>,

@@ -64,6 +64,13 @@ pub(crate) fn shut_down(live: &Live, reason: &Shutdown) -> Result<Vec<Step>, Fai
         if !matches!(reason, Shutdown::Purge) {
             first.warnings = Vec::from_iter(stop_order_warning(live));
         }
+        if matches!(reason, Shutdown::Stop { .. } | Shutdown::Uninstall) {
+            first.warnings.extend(live.size_before_scaling.map(|size| {
+                text![format!(
+                    "some members were scaled away, so all {size} brokers will start next time"
+                )]
+            }));
+        }
         if matches!(reason, Shutdown::NewCookie) {
             first.guards.push(ReferenceGuard::with_own_secrets(live, live.release()));
         }

@@ -26,7 +26,8 @@ pub(crate) fn read_to_rotate(
     release: &Release,
     permissions: &[Permission],
 ) -> Result<Live> {
-    let state = lease::observe_when_free(context, &StateQuery::new(release, permissions))?;
+    let query = StateQuery::new(release, permissions).counting_members();
+    let state = lease::observe_when_free(context, &query)?;
     require_can_rotate(&state, &release.target)?;
     Ok(state)
 }

@@ -171,7 +171,7 @@ pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<
         permissions.extend(PURGE_PERMISSIONS);
     }
     let query = StateQuery { lists_leftovers: true, ..StateQuery::new(release, &permissions) };
-    let state = lease::observe_when_free(context, &query)?;
+    let state = lease::observe_when_free(context, &query.counting_members())?;
     require_permissions(&state, target)?;
     require_own_release(profile, &state)?;
     require_no_leftover_brokers(release, &state)?;

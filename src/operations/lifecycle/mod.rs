@@ -18,7 +18,8 @@ pub(crate) mod stop;
 pub(crate) fn observe(context: &Context, release: &Release) -> Result<Live> {
     discovery::require_stateful_set(release)?;
 
-    let live = lease::observe_when_free(context, &StateQuery::new(release, &STOP_PERMISSIONS))?;
+    let query = StateQuery::new(release, &STOP_PERMISSIONS).counting_members();
+    let live = lease::observe_when_free(context, &query)?;
     pending_release::require_no_running_helm(release, &live, context.now())?;
     Ok(live)
 }

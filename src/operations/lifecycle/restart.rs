@@ -7,7 +7,7 @@ use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::journal::Operation;
-use crate::live::refusals::{refusal, require_running_set};
+use crate::live::refusals::{refusal, require_all_members, require_running_set};
 use crate::live::state::BrokerPod;
 use crate::operations::brokers::login::log_in;
 use crate::operations::brokers::rollout;
@@ -23,6 +23,7 @@ pub(crate) fn restart(live: &Live) -> Result<Plan, Failure> {
     let release = live.release();
     let Release { profile, target, names } = release;
     let set = require_running_set(release, live)?;
+    require_all_members(release, live)?;
 
     // While the gate is mqctl's addition, neither Helm nor Kubernetes can roll out a change.
     let image = set.pod_spec().container(&target.container).and_then(|it| it.image.as_ref());

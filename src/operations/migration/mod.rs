@@ -9,7 +9,7 @@ use crate::engine::{Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure, failure_of};
 use crate::live::journal::Migration;
-use crate::live::refusals::require_brokers;
+use crate::live::refusals::{require_all_members, require_brokers};
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release, listeners};
 use crate::rabbitmq::inventory::{self, ClusterInventory};
@@ -132,6 +132,7 @@ fn require_moved(
 /// The old cluster's endpoint, using any ready pod.
 pub(crate) fn ready_endpoint(release: &Release, state: &ClusterState) -> Result<ClusterEndpoint> {
     require_brokers(&release.profile, state)?;
+    require_all_members(release, state)?;
     let Some(pod) = state.ready().next() else {
         let message = format!(
             "cannot move messages from `{}`, because none of its brokers is ready",

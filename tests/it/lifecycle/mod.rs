@@ -6,5 +6,6 @@ mod expiring_queues;
 mod rebuild;
 mod restart;
 mod scale;
+mod scaled_by_hand;
 mod skipped_objects;
 mod stop_start;

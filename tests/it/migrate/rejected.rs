@@ -1,7 +1,7 @@
 //! Migrations that are rejected or unnecessary.
 
 use insta::assert_snapshot;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::fixtures::commands::MIGRATE;
 use crate::fixtures::migrations::{
@@ -170,4 +170,17 @@ fn rejects_a_migration_if_messages_cannot_be_counted() {
     });
     let run = world.run(&MIGRATE).assert_exit(78);
     assert!(run.stderr.contains("`prodmq`, because none of its brokers is ready"), "{run}");
+}
+
+#[test]
+fn a_taken_name_leads_to_no_command_that_needs_the_new_profile() {
+    let world = ready_to_migrate();
+    let manifest = "---\napiVersion: v1\nkind: Service\nmetadata: {name: prodmq-next}\n";
+    world.object("next", &json!({"manifest": manifest}));
+    world.object("namespace.rabbitmq", &objects::named("Namespace", "rabbitmq"));
+    world.object("service.prodmq-next", &objects::named("Service", "prodmq-next"));
+
+    let run = world.run(&MIGRATE).assert_exit(78);
+    run.assert_unchanged();
+    assert_eq!(run.hint(), "use --as to give the new release another name", "{run}");
 }

@@ -14,7 +14,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::Live;
 use crate::live::failed_read::FailedRead;
 use crate::profile::Release;
-use crate::rabbitmq::{BrokerStatus, pod_of};
+use crate::rabbitmq::BrokerStatus;
 use crate::system::secret::SecretStore;
 use crate::text::{Text, mqctl};
 
@@ -44,7 +44,6 @@ pub(crate) fn require_healthy(
     }
 
     let problem = report.problems.iter().find(|problem| !is_alarm(problem)).cloned();
-    let problem = problem.or_else(|| scaled_away(live, &report));
     if let Some(problem) = problem.or_else(|| missing_members(release, &report)) {
         return Err(refusal(problem).into());
     }
@@ -56,25 +55,6 @@ pub(crate) fn require_healthy(
         return Err(failure.hint(mqctl!["doctor", profile.name]).into());
     }
     Ok(report)
-}
-
-/// `kubectl scale` removes a broker's pod, but not its membership or its data. A backup without it
-/// would pass for a complete one, and could push those out of the repository.
-fn scaled_away(live: &Live, report: &HealthReport) -> Option<Finding> {
-    let Release { profile, target, names } = live.release();
-    let has_volume = |pod: &String| {
-        live.claims.iter().any(|claim| claim.metadata.name.ends_with(&format!("-{pod}")))
-    };
-
-    let members = report.answers.iter().flat_map(|answer| answer.members.iter().flatten());
-    let pod = members
-        .map(|broker| pod_of(broker))
-        .filter(|pod| !names.pods.contains(pod) && !target.given_up.contains(pod))
-        .find(has_volume)?;
-
-    let title = format!("`{pod}` is a member of the cluster, but it was scaled away");
-    let finding = Finding::error(ErrorCode::FewerNodes, title);
-    Some(finding.fix(Fix::inspect(mqctl!["doctor", profile.name])))
 }
 
 /// `status` only warns about these queues, but they may not survive a broker being stopped.

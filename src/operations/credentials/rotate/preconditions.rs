@@ -22,6 +22,10 @@ pub(super) fn require_all(
     secrets: &SecretStore,
 ) -> Result<(), Failure> {
     let RotationInput { release, state, kind, source, .. } = *input;
+    if source != NewSecretSource::Resumed {
+        refusals::require_all_members(release, state)?;
+    }
+
     let is_password = kind == SecretKind::Password;
     let is_live = source != NewSecretSource::NotYetApplied;
     let probes_log_in = is_password && is_live && probe_login::is_possible(state);
