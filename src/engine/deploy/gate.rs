@@ -36,7 +36,6 @@ use crate::live::preview::hooks;
 use crate::live::preview::validation::{Rejection, Setting, Validator};
 use crate::live::rendered::RenderedRelease;
 use crate::live::stored_revision::Approval;
-use crate::profile::Release;
 use crate::system::parallel;
 use crate::system::secret::SecretStore;
 use crate::text::Text;
@@ -205,13 +204,13 @@ impl Gate<'_> {
         let Some(Rendering { release: next, hooks, review }) =
             rendering::fetch(context, deploy, is_uninstalled, manifest, deletable, self.secrets)?
         else {
-            require_hold_kept(release, manifest, None)?;
+            require_hold_kept(deploy, manifest, None)?;
             if !starts_fresh {
                 declare_unrendered(step);
             }
             return Ok((None, Err(UNRENDERED.to_owned())));
         };
-        require_hold_kept(release, manifest, next.as_ref().ok().zip(Some(&review)))?;
+        require_hold_kept(deploy, manifest, next.as_ref().ok().zip(Some(&review)))?;
 
         let next = match next {
             Ok(next) => next,
@@ -319,7 +318,7 @@ impl Gate<'_> {
 /// `next` is `None` if the revision is unknown. No consent can make up for that, because an old
 /// broker that gets back in overwrites what the survivors have confirmed.
 fn require_hold_kept(
-    release: &Release,
+    Deploy { release, latest, .. }: &Deploy,
     deployed: &str,
     next: Option<(&RenderedRelease, &Review)>,
 ) -> Result<(), Failure> {
@@ -337,7 +336,7 @@ fn require_hold_kept(
 
     // After an uninstall, `recover` would only lead back to this installation.
     let mut failure = gap.refusal(release);
-    if deployed.is_empty() {
+    if latest.is_none() {
         let undo = "take that change out of the profile until those brokers are replaced";
         failure.hints = vec![undo.into()];
     }

@@ -395,6 +395,10 @@ fn after_an_uninstall_a_change_that_drops_the_gate_has_to_go() {
     for file in pods.iter().map(String::as_str).chain(services).chain(others) {
         world.remove(&format!("cluster/{file}"));
     }
+    edit_object(&world, "configmap.prodmq-hold", |hold| {
+        hold["metadata"]["labels"] =
+            json!({"app.kubernetes.io/managed-by": "mqctl", "mqctl/release": "prodmq"});
+    });
     world.write("cluster/template", &edit(&rendered_manifest("builtin")));
 
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
