@@ -488,7 +488,18 @@ fn upgrade_finishes_carrying_before_a_broker_leaves() {
     let calls = recreation_calls(&run);
     assert_eq!(calls.len(), 1, "{run}");
     assert_eq!(calls[0]["goal"], "new");
+    assert!(position(&run, ADVANCE) < position(&run, "mqctl_definitions:export"), "{run}");
     assert!(position(&run, ADVANCE) < position(&run, LEAVE), "{run}");
+}
+
+/// A watchdog may let the clients back in before the step begins.
+#[test]
+fn finishing_a_move_says_that_it_may_disconnect_clients() {
+    let world = before_scaling_down();
+    world.object("recreation", &unfinished_recreation("scaleDown", "mails"));
+
+    let run = refused(&world, &["upgrade", "prodmq", "--dry-run"], 0);
+    assert!(run.stdout.contains("lose their temporary queues"), "{run}");
 }
 
 #[test]
