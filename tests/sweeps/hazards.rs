@@ -227,7 +227,10 @@ fn is_plan_headline(line: &str) -> bool {
     })
 }
 
-pub(super) fn report<const N: usize>(run: &Transcript, problems: [Option<String>; N]) -> Vec<String> {
+pub(super) fn report<const N: usize>(
+    run: &Transcript,
+    problems: [Option<String>; N],
+) -> Vec<String> {
     problems.into_iter().flatten().map(|problem| format!("{problem}\n{}", run.output())).collect()
 }
 

@@ -44,7 +44,7 @@ fn rows() -> Vec<Row> {
 
     // Not every state has a third broker.
     for word in rows.iter_mut().flat_map(|row| &mut row.args).filter(|word| *word == "2") {
-        *word = "1".to_owned();
+        "1".clone_into(word);
     }
 
     // The state takes the place of each row's world, which is all that sets some of them apart.

@@ -40,7 +40,7 @@ fn until_stage(
     let get = kubectl::get(target, std::slice::from_ref(&subject));
 
     let mut stuck_pods = StuckPods::default();
-    let (mut stage, mut state) = (Stage::Starting, String::new());
+    let (mut stage, mut description) = (Stage::Starting, String::new());
     let reached = poll(run, limit, || {
         let Some(pods) = fetch_objects(run, &get)? else { return Ok(None) };
         let Some(object) = pods.first() else {
@@ -56,7 +56,7 @@ fn until_stage(
         if accepts(stage) {
             return Ok(Some(true));
         }
-        state = show_helper(run, &pod);
+        description = show_helper(run, &pod);
         stuck_pods.check(run, &pod)?;
         Ok(Some(false))
     });
@@ -68,7 +68,7 @@ fn until_stage(
 
     let limit = format_duration(limit);
     let text = match stage {
-        Stage::Starting => format!("did not start within {limit}: {}", one_line(&state)),
+        Stage::Starting => format!("did not start within {limit}: {}", one_line(&description)),
         _ => format!("did not complete within {limit}"),
     };
     let events = target.kubectl(&["events", "--for", &subject]).comment("shows why");

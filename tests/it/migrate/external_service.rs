@@ -176,7 +176,7 @@ fn refuses_if_the_new_brokers_lack_a_port_that_works_now() {
 fn refuses_if_a_policy_only_keeps_clients_from_the_new_brokers() {
     let world = exposed();
     edit_object(&world, "pod.prodmq-next-0", |pod| {
-        pod["metadata"]["labels"] = json!({"tier": "new"})
+        pod["metadata"]["labels"] = json!({"tier": "new"});
     });
     edit_object(&world, "answer.prodmq-next-0", |status| {
         status["listeners"] = json!({"open": [{"port": 5672, "protocol": "amqp"}]});

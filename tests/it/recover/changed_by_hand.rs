@@ -51,7 +51,7 @@ fn position(run: &Transcript, pattern: &str) -> usize {
 
 fn applied_stateful_sets(run: &Transcript) -> Vec<Value> {
     let applies = run.plan_changes().into_iter().filter(|call| call.fits("*--field-manager helm*"));
-    applies.map(|call| call.input()).collect()
+    applies.map(stand_in::Call::input).collect()
 }
 
 /// `prodmq-3` has joined the survivor, and has no fence.
