@@ -35,9 +35,11 @@ pub(super) fn fetch_size(tools: &Tools, live: &Live, desired: &Profile) -> Resul
         return Ok(None);
     }
 
+    // A broker that has left still lists itself until its pod is gone.
+    let remaining = live.running().filter(|pod| live.names().pods.iter().any(|it| it == pod));
     let secrets = SecretStore::default();
     let call = StatusQuery::default().call("", &secrets);
-    let answers = call.ask_each(tools, live.target(), live.running(), &secrets)?;
+    let answers = call.ask_each(tools, live.target(), remaining, &secrets)?;
     let answers: Vec<BrokerStatus> = answers.into_iter().filter_map(|(_, it)| it.ok()).collect();
 
     let booted = answers.iter().filter(|answer| answer.running == Some(true));
