@@ -65,12 +65,17 @@ fn check_templates(
     let journal = &mut state.journal;
     let is_repair = journal.recovery.as_ref().is_some_and(|it| it.details.repair.is_some());
     let template_of = |holder: &Value| privileged_parts(&holder["spec"]["template"], is_repair);
-    let is_unknown = |saved: &SavedStatefulSet, known: &[Value]| {
-        saved.has_template() && !known.contains(&template_of(saved.manifest()))
+    let is_unknown =
+        |saved: &SavedStatefulSet, known: &[Value]| !known.contains(&template_of(saved.manifest()));
+    let has_unknown = |journal: &Journal, known: &[Value]| {
+        // A recovery never applies a copy whose template was dropped.
+        let from_recovery = journal.recovery.iter().map(|recovery| &recovery.stateful_set);
+        let copies = from_recovery.filter(|saved| saved.has_template());
+        copies.chain(&journal.saved_stateful_set).any(|saved| is_unknown(saved, known))
     };
 
     let mut known = Vec::from_iter(state.stateful_set.as_ref().map(|it| template_of(&it.manifest)));
-    if journal.stateful_sets().any(|saved| is_unknown(saved, &known)) {
+    if has_unknown(journal, &known) {
         known.extend(fetch_past_templates(tools, release)?.iter().map(template_of));
     }
 
@@ -85,8 +90,7 @@ fn check_templates(
         }
     }
 
-    let is_empty = journal.saved_stateful_set.as_ref().is_some_and(|it| !it.has_template());
-    if is_empty || journal.stateful_sets().any(|saved| is_unknown(saved, &known)) {
+    if has_unknown(journal, &known) {
         return Err(damaged("it contains a pod template that the StatefulSet never used"));
     }
     Ok(())
