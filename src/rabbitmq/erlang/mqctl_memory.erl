@@ -5,7 +5,7 @@
 %% trigger a memory alarm.
 -module(mqctl_memory).
 
--export([start/1, release/4, baseline/1]).
+-export([start/1, release/4, baseline/1, headroom/0]).
 
 -type queue() :: tuple().
 -type tally() :: #{bytes := non_neg_integer(), baseline := non_neg_integer()}.
@@ -58,6 +58,15 @@ allowance(Baseline) ->
     case vm_memory_monitor:get_memory_limit() of
         Alarm when is_integer(Alarm) -> max(32 bsl 20, min((Alarm - Baseline) div 3, 160 bsl 20));
         _ -> 160 bsl 20
+    end.
+
+
+%% The bytes that the broker can still take before its memory alarm goes off.
+-spec headroom() -> integer().
+headroom() ->
+    case vm_memory_monitor:get_memory_limit() of
+        Alarm when is_integer(Alarm) -> Alarm - resident_bytes();
+        _NoAlarm -> 1 bsl 30
     end.
 
 

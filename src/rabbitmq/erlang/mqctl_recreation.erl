@@ -439,7 +439,20 @@ now_ms() ->
 
 %% Waits for all workers even if one fails, so that none of them outlives the lock.
 in_parallel(Work, Items) ->
-    Requests = [ erpc:send_request(node(), for_share(Work, Share)) || Share <- split(Items, length(Items) div 16 + 1) ],
+    case workers(length(Items)) of
+        1 -> lists:foreach(Work, Items);
+        Count -> in_shares(Work, split(Items, length(Items) div Count + 1))
+    end.
+
+
+%% Each worker has a copy of this code, and takes about 10 MB. Together, they only get half of what
+%% is left before the memory alarm.
+workers(Items) ->
+    lists:min([16, 1 + Items div 16, max(1, mqctl_memory:headroom() div 20000000)]).
+
+
+in_shares(Work, Shares) ->
+    Requests = [ erpc:send_request(node(), for_share(Work, Share)) || Share <- Shares ],
     Results = lists:map(fun erpc:receive_response/1, Requests),
     [ mqctl_errors:fail("~ts", [Reason]) || {failed, Reason} <- Results ].
 
