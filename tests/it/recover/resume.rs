@@ -330,6 +330,8 @@ fn rejects_a_force_boot_that_cannot_help() {
     hint: mqctl recover prodmq --strategy together
           # start all brokers together: loses nothing
     error: cannot use the `force-boot` strategy: all brokers are running, so there is nothing to recover; nothing was changed
+    hint: mqctl status prodmq
+          # lists the brokers
     ");
 }
 
