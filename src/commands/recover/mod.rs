@@ -4,6 +4,7 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 
 use crate::context::Context;
+use crate::context::operation::OperationKind;
 use crate::diagnosis::health::verdict::HealthVerdict;
 use crate::diagnosis::outage::evidence::absence::Absence;
 use crate::diagnosis::outage::evidence::summary;
@@ -166,6 +167,14 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
             selection::select_requested(context, &outage, Strategy::Replace, request)?;
         selected.is_powered_off = args.powered_off;
         return run_recovery(context, outage, &selected, "recover");
+    }
+
+    // Survivors that a backup has stopped only need a start. `force-boot` remains if that fails.
+    if outage.state.awaits_replacements()
+        && let Some(unfinished) = outage.state.unfinished(&outage.release.profile)
+        && unfinished.kind == OperationKind::Backup
+    {
+        return Err(unfinished.refusal().into());
     }
 
     if EvidenceReport::new(&outage).verdict() == HealthVerdict::Unknown {

@@ -188,7 +188,7 @@ impl StatusReport<'_> {
             exposed: self.external_service().map(|service| self.exposed(service)),
             exposed_by_chart: state.open_services.iter().map(|it| self.exposed(it)).collect(),
             locked_by,
-            unfinished: state.unfinished(&self.release.profile),
+            unfinished: self.unfinished(),
             recovery: state.recovery(),
             rebuild_interrupted: state.journal.rebuild().is_some(),
             last_backup: &self.last_backup,

@@ -138,8 +138,12 @@ impl StatusReport<'_> {
 
         let install = mqctl!["install", self.release.profile.name];
         let is_deployed = self.state.release.get().is_some_and(HelmRelease::deployed);
-        if let Some(unfinished) = self.state.unfinished(&self.release.profile) {
+        if let Some(unfinished) = self.unfinished() {
             page.line(unfinished.text());
+        } else if self.state.is_uninstalled_during_hold() {
+            let refusal = self.state.given_up_refusal(&self.release.profile);
+            page.line(refusal.message);
+            page.lines(refusal.hints.into_iter().map(|hint| text!["Next: ", hint]));
         } else if is_deployed && !self.state.pods.is_empty() {
             page.line("The pods are running without their StatefulSet");
             page.labeled(Style::Label, "Next:", install);

@@ -9,6 +9,7 @@ use strum::Display;
 
 use super::last_backup::LastBackup;
 use crate::context::Context;
+use crate::context::operation::OperationKind;
 use crate::definitions::Definitions;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::forecast::drift::{Difference, DriftInput};
@@ -22,7 +23,7 @@ use crate::kube::objects::{Kind, Service};
 use crate::live::failed_read::FailedRead;
 use crate::live::logs::LogReader;
 use crate::live::state::helm_records::HelmRecords;
-use crate::live::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
+use crate::live::state::{BrokerPod, ClusterState, PodState, ScaledToZero, Unfinished};
 use crate::live::{discovery, nodes};
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
@@ -145,6 +146,13 @@ impl<'a> StatusReport<'a> {
         } else {
             Phase::Down
         }
+    }
+
+    /// An uninstall breaks the hold, which makes a finished recovery look interrupted.
+    pub(super) fn unfinished(&self) -> Option<Unfinished> {
+        let unfinished = self.state.unfinished(&self.release.profile)?;
+        let is_recovery = unfinished.kind == OperationKind::Recover;
+        (!(is_recovery && self.state.is_uninstalled_during_hold())).then_some(unfinished)
     }
 
     /// The responses from brokers that have finished booting.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{ExpectedHealth, Health, missing_user};
+use crate::context::operation::OperationKind;
 use crate::diagnosis::finding::{Finding, Fix, Risk, pods_do};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
@@ -80,8 +81,15 @@ impl<'a> Health<'a> {
         }
 
         let title = format!("RabbitMQ was stopped on {}", pods.join(", "));
-        let finding = Finding::error(ErrorCode::AppStopped, title)
-            .subjects(pods)
+        let finding = Finding::error(ErrorCode::AppStopped, title).subjects(pods);
+
+        let unfinished = self.state.unfinished_of(&self.expected.profile, &self.target.release);
+        if let Some(backup) = unfinished.filter(|it| it.kind == OperationKind::Backup) {
+            let fix = Fix::operation(backup.abandon).note("starts it again");
+            return Some(finding.evidence(backup.description).fix(fix));
+        }
+
+        let finding = finding
             .evidence("only the Erlang VM is running, probably after `rabbitmqctl stop_app`")
             .fix(self.recover("starts it again"));
         Some(finding)

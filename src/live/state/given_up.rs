@@ -130,9 +130,8 @@ impl ClusterState {
 
         // New brokers would have the old names, and no fence. Only `recover` can check that the old
         // processes are gone, and it needs the survivors for that.
-        let must_check_first = self.awaits_replacements()
-            && self.ready().next().is_some()
-            && self.possibly_running_elsewhere().next().is_some();
+        let must_check_first =
+            self.possibly_running_elsewhere().next().is_some() && self.has_survivor_within_reach();
 
         match next {
             _ if self.journal.given_up.is_empty() && !self.is_hold_record_damaged => Ok(()),
@@ -151,6 +150,21 @@ impl ClusterState {
                 Err(failure)
             }
         }
+    }
+
+    /// Whether a survivor is ready, or only lacks an `install` or a `start`. If it fails to come up
+    /// then, this turns false, so a restore or a rebuild remains as the last resort.
+    fn has_survivor_within_reach(&self) -> bool {
+        let journal = &self.journal;
+        let is_survivors = |name: &str| !journal.given_up.iter().any(|pod| name.ends_with(pod));
+        let mut claims = self.claims.iter().map(|claim| &claim.metadata);
+        let has_volume = claims.any(|it| it.deletion_timestamp.is_none() && is_survivors(&it.name));
+
+        // These remove the release themselves, and have to be able to resume.
+        let is_being_replaced = journal.restore().is_some() || journal.rebuild().is_some();
+        let is_switched_off = self.is_uninstalled_during_hold() || self.can_be_started();
+
+        self.ready().any(is_survivors) || (is_switched_off && has_volume && !is_being_replaced)
     }
 
     /// A recovery forces the boot, which brokers that were only scaled to zero don't need.

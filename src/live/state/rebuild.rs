@@ -3,11 +3,14 @@
 use std::mem::{replace, take};
 
 use super::{ClusterState, Existence};
-use crate::live::journal::{Operation, Rebuild};
+use crate::live::journal::{Journal, Operation, Rebuild};
 
 impl ClusterState {
     /// See [`crate::live::Live::take_release`].
     pub(crate) fn take_objects(&mut self, rebuild: &Rebuild, tag: &str) -> Self {
+        // The plan that removes the old brokers has to name those that may be running elsewhere.
+        let journal = Journal { recovery: self.journal.recovery.take(), ..Journal::default() };
+
         self.journal.operation = Some(Operation::Rebuild(rebuild.clone()));
         self.journal.forget_volumes();
 
@@ -22,6 +25,7 @@ impl ClusterState {
             stateful_set: self.stateful_set.take(),
             pods: take(&mut self.pods),
             claims: take(&mut self.claims),
+            journal,
             ..Self::default()
         }
     }

@@ -38,7 +38,13 @@ pub struct Unfinished {
 impl ClusterState {
     /// Returns `None` while a running process holds the Lease.
     pub fn unfinished(&self, profile: &Profile) -> Option<Unfinished> {
-        self.unfinished_of(&profile.name, profile.release.as_str())
+        let mut unfinished = self.unfinished_of(&profile.name, profile.release.as_str())?;
+
+        // The journal doesn't have the `--repository` that it would take to finish.
+        if unfinished.kind == OperationKind::Backup && profile.backup.repository.is_none() {
+            unfinished.finish = unfinished.abandon.clone();
+        }
+        Some(unfinished)
     }
 
     /// Like [`Self::unfinished`], given the profile and release names.
@@ -408,10 +414,11 @@ impl Unfinished {
         text![&self.description, Text::join(ways, "")]
     }
 
-    /// `abandon` is also what finishes a rollback, so that has only one way.
+    /// `abandon` is also what finishes a rollback, so that has only one way. So does a backup
+    /// without a repository.
     fn in_order(&self, finish: Text, abandon: Text) -> Vec<Text> {
         if self.finish == self.abandon {
-            return vec![finish];
+            return vec![if self.kind == OperationKind::Backup { abandon } else { finish }];
         }
         if self.is_risky_to_finish { vec![abandon, finish] } else { vec![finish, abandon] }
     }

@@ -6,7 +6,7 @@ use super::shutdown::{self, Shutdown};
 use super::volumes::{BrokerVolume, SetAside};
 use super::{hold, old_mounts, statefulset, uninstall};
 use crate::engine::helper_pod;
-use crate::engine::{Danger, Loss, Step, Verb};
+use crate::engine::{Caveat, Danger, Loss, Step, Verb};
 use crate::error::Failure;
 use crate::helm;
 use crate::kube::annotations::BOOTED_TAG;
@@ -33,7 +33,7 @@ pub(crate) fn purge(live: &Live, step: Step) -> Vec<Step> {
     if live.release.is_present() {
         steps.push(run_uninstall(live, step));
     }
-    steps.extend(delete_volumes(live, &live.claims));
+    steps.extend(delete_volumes(live, &live.claims).map(|step| drops_fence(live, step)));
     steps
 }
 
@@ -106,20 +106,19 @@ pub(crate) fn replace(live: &Live, kept: &Kept) -> Vec<Step> {
     steps.extend(delete_volumes(live, &others));
 
     let notes = [&names.start_gate, &names.evidence].map(|name| Kind::ConfigMap.named(name));
-    steps.push(
-        Step::changes(
-            Verb::CLEAR,
-            "mqctl's records",
-            "version and recovery state of the old volumes",
-        )
-        .run(delete(target, &notes))
-        .run(remove_annotation(target, &names.secret, BOOTED_TAG))
-        .record(target, |journal| {
-            journal.forget_volumes();
-            journal.size_before_shutdown = None;
-        })
-        .internal(),
-    );
+    let clear = Step::changes(
+        Verb::CLEAR,
+        "mqctl's records",
+        "version and recovery state of the old volumes",
+    )
+    .run(delete(target, &notes))
+    .run(remove_annotation(target, &names.secret, BOOTED_TAG))
+    .record(target, |journal| {
+        journal.forget_volumes();
+        journal.size_before_shutdown = None;
+    })
+    .internal();
+    steps.push(drops_fence(live, clear));
     steps
 }
 
@@ -132,7 +131,6 @@ fn set_aside(live: &Live, volumes: &[BrokerVolume]) -> Option<Step> {
     let number = count(volumes.len(), "volume");
     let mut step = Step::changes(Verb::SET_ASIDE, number, "under new PVC names")
         .loses([Loss::Everything])
-        .effects(old_brokers(live))
         .run(helper_pod::delete(live.target(), &live.names().volume_readers));
     for volume in volumes {
         step = step.action(SetAside(volume.clone()));
@@ -217,17 +215,19 @@ fn delete_volumes(live: &Live, claims: &[VolumeClaim]) -> Option<Step> {
         "including all messages, queues, users and definitions",
     )
     .loses([Loss::Everything])
-    .effects(old_brokers(live))
     .run(delete(live.target(), &objects))
     .record(live.target(), Journal::forget_volumes);
     Some(step)
 }
 
 /// The fence against a broker that was given up goes away with the volumes.
-fn old_brokers(live: &Live) -> impl Iterator<Item = String> {
-    live.possibly_running_elsewhere().map(|pod| {
-        format!("The old {pod} may still be running, so only confirm once its machine is off")
-    })
+fn drops_fence(live: &Live, mut step: Step) -> Step {
+    for pod in live.possibly_running_elsewhere() {
+        let line =
+            format!("The old {pod} may still be running, so only confirm once its machine is off");
+        step.add_caveat(Caveat { reason: "this lifts the fence", lines: vec![line.into()] });
+    }
+    step
 }
 
 /// `24Gi`, or Mi if the size is not a whole number of Gi.

@@ -104,11 +104,15 @@ impl Recovery<'_> {
             announced: queues.map(|queues| without_copies(queues, lost)),
         };
 
+        // Declaring the loss again would make a backup of the survivors look better than later ones.
+        let is_repeated = self.input.strategy == Strategy::GiveUp
+            && self.input.in_progress.is_some_and(|it| it.is_serving && it.details.lost == *lost);
+
         let detail = "moves all queues to the survivors";
         Step::destroys(Danger::MayLoseData, Verb::FORGET, lost.join(", "), detail)
             .effects(consequences(queues, lost))
             .loses(lost.iter().cloned().map(Loss::Broker))
-            .loses([Loss::ReplicatedMessages])
+            .loses((!is_repeated).then_some(Loss::ReplicatedMessages))
             .action(task)
     }
 

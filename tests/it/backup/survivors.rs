@@ -159,6 +159,35 @@ fn after_an_interruption_the_stateful_set_comes_back_with_its_gate() {
 }
 
 #[test]
+fn a_survivor_that_a_backup_stopped_leads_to_abandon() {
+    let world = survivor();
+    world.profile("prodmq", PROFILE);
+    world.record("operation", &json!("backup"));
+    change_broker(&world, "prodmq-0", |status| {
+        status["running"] = json!(false);
+        status["isStopped"] = json!(true);
+    });
+
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto"]).assert_exit(78);
+    run.assert_unchanged();
+    assert_eq!(run.hint(), "mqctl abandon prodmq");
+    assert!(!run.stderr.contains("backup create"), "{run}");
+}
+
+#[test]
+fn without_a_survivor_a_restore_warns_of_the_old_brokers() {
+    let world = with_sound_archives();
+    let mut recovery = two_brokers_given_up().journal()["recovery"].take();
+    recovery["cutOff"] = json!([{"pod": "prodmq-1", "node": "node-b", "isGone": false}]);
+    world.record("recovery", &recovery);
+    world.record("givenUp", &json!(PODS[1..]));
+    world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
+
+    let run = world.run(&[&RESTORE[..], &[BACKUP_ID, "--dry-run"]].concat()).assert_exit(0);
+    assert!(run.stdout.contains("The old prodmq-1 may still be running"), "{run}");
+}
+
+#[test]
 fn the_last_backup_of_all_brokers_is_kept() {
     let world = survivor();
     let create = || {

@@ -205,6 +205,41 @@ fn after_an_uninstall_every_command_leads_to_install() {
     }
     let doctor = world.run(&["doctor", "prodmq"]).stdout;
     assert!(doctor.contains("mqctl install prodmq") && !doctor.contains("damaged"), "{doctor}");
+    let status = world.run(&["status", "prodmq"]).stdout;
+    assert!(status.contains("mqctl install prodmq") && !status.contains("interrupted"), "{status}");
+}
+
+fn with_old_broker_running() -> World {
+    let world = two_brokers_given_up();
+    let mut recovery = world.journal()["recovery"].take();
+    recovery["cutOff"] = json!([{"pod": "prodmq-1", "node": "node-b", "isGone": false}]);
+    world.record("recovery", &recovery);
+    world
+}
+
+#[test]
+fn a_rebuild_waits_for_survivors_that_can_come_back() {
+    let scale_to_zero: fn(&World) = |world| scale(world, 0);
+    for (change, hint) in [(scale_to_zero, "start"), (uninstall, "install")] {
+        let world = with_old_broker_running();
+        change(&world);
+
+        let run = world.run(&["rebuild", "prodmq", "--confirm", "prodmq"]).assert_exit(78);
+        run.assert_unchanged();
+        assert_eq!(run.hint(), format!("mqctl {hint} prodmq"), "{run}");
+    }
+}
+
+#[test]
+fn giving_up_again_records_no_new_loss() {
+    let world = two_brokers_given_up();
+    scale(&world, 0);
+    stop_survivor(&world);
+    world.run(&CONFIRMED).assert_exit(3);
+
+    let history = world.journal()["history"].take();
+    let losses = history.as_array().unwrap().iter().filter(|it| it["givesUpData"] == true);
+    assert_eq!(losses.count(), 1, "{history}");
 }
 
 #[test]
