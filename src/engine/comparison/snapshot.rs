@@ -155,7 +155,10 @@ fn ask_brokers(
         }
 
         let known = early.take_if(|(pod, _)| *pod == name).map(|(_, answer)| answer);
-        match known.unwrap_or_else(|| ask(context, plan, name)) {
+
+        // A call to such a pod would only end at its time limit, in the middle of an outage.
+        let lost = pod.status.is_node_lost().then(|| Err(PodState::NodeLost.to_string()));
+        match known.or(lost).unwrap_or_else(|| ask(context, plan, name)) {
             Ok(contents) if 2 * contents.pods.len() > running.len() => {
                 return Brokers::Answered(contents);
             }

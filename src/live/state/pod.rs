@@ -363,7 +363,7 @@ pub(crate) fn is_same_tag(live: &str, requested: &str) -> bool {
 impl PodStatus {
     /// When a node is lost, the node controller flips only its pods' `Ready` condition. The kubelet
     /// would also flip `ContainersReady`, or add a message about a readiness gate.
-    fn is_node_lost(&self) -> bool {
+    pub(crate) fn is_node_lost(&self) -> bool {
         let is_marked =
             self.condition("Ready", "False").is_some_and(|ready| ready.message.is_empty());
         is_marked && self.phase == "Running" && self.condition("ContainersReady", "True").is_some()

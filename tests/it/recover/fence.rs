@@ -50,6 +50,16 @@ fn given_up_while_cut_off() -> World {
     world
 }
 
+#[test]
+fn the_data_check_does_not_wait_for_pods_on_lost_nodes() {
+    let world = cut_off();
+    world.refuse("* prodmq-0 *mqctl_contents:read", "timeout");
+
+    world.command(&FORCE_BOOT).output().unwrap();
+    let counts = PODS.map(|pod| world.count_calls(&format!("* {pod} *mqctl_contents:read")));
+    assert!(counts[0] > 0 && counts[1..] == [0, 0], "{counts:?}");
+}
+
 fn hold_on_node(world: &World, node: &str) {
     hold_since(world, node, LONG_AGO);
 }
