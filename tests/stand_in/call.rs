@@ -188,6 +188,7 @@ impl Call {
                     || self.stdin.contains("RABBITMQ_LOG_BASE")
                     || self.fits("* exec * sh -s try-tools")
                     || self.fits("* exec * -- true")
+                    || self.fits("* exec * sh -c [ ! -e *receipt*")
                     || self.is_access_review()
                     || self.is_dry_run()
             }
