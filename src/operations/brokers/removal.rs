@@ -223,9 +223,9 @@ fn delete_volumes(live: &Live, claims: &[VolumeClaim]) -> Option<Step> {
 /// The fence against a broker that was given up goes away with the volumes.
 fn drops_fence(live: &Live, mut step: Step) -> Step {
     for pod in live.possibly_running_elsewhere() {
-        let line =
+        let warning =
             format!("The old {pod} may still be running, so only confirm once its machine is off");
-        step.add_caveat(Caveat { reason: "this lifts the fence", lines: vec![line.into()] });
+        step.add_caveat(Caveat { reason: "this lifts the fence", lines: vec![warning.into()] });
     }
     step
 }
