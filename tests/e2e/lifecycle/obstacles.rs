@@ -21,6 +21,9 @@ fn held() {
     let world = World::new("unready: held", Helm::Four, KHEPRI, 1).with_patient_pre_stop_hook();
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
     world.namespace.kubectl(&["create", "configmap", "mq-hold", "--from-literal", "pods=mq-0"]);
+
+    // A hold on all brokers is how a recovery prepares an install, so the first one doesn't wait.
+    world.mqctl(&["install", NAME, "--yes"]).expect(3).assert_stderr(&["mqctl recover mq"]);
     install_in_vain(&world, "20s").assert_stderr(&["mq-0", "at the start gate"]);
     world.delete();
     assert_stopped(&world);
