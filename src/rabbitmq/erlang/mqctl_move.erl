@@ -208,12 +208,16 @@ route(Source, Destination, Ids, Messages) ->
     Published = mqctl_message:as_published(Addressed),
     Targets = [ {Name, if_safe(Destination, target(Source, Name))} || Name <- lists:usort(Names) ],
 
-    Unlimited =
-        maps:from_list([ {Name, Queue} || {Name, {Queue, unlimited, unlimited}} <- Targets ]),
-    case map_size(Unlimited) =:= length(Targets) of
+    %% Counting each message takes longer than moving it, so that's only done near a limit. Every
+    %% number is less than `unlimited`.
+    MaxBytes = 2 * erlang:external_size(Published),
+    Roomy = maps:from_list([ {Name, Queue}
+                             || {Name, {Queue, Length, Bytes}} <- Targets,
+                                Length >= length(Ids),
+                                Bytes >= MaxBytes ]),
+    case map_size(Roomy) =:= length(Targets) of
         true ->
-            Queues =
-                lists:zipwith(fun maps:get/2, Names, lists:duplicate(length(Names), Unlimited)),
+            Queues = lists:zipwith(fun maps:get/2, Names, lists:duplicate(length(Names), Roomy)),
             {lists:zip3(Ids, Queues, Published), null};
         false ->
             admit(lists:zip3(Ids, Names, Published), maps:from_list(Targets), [])
