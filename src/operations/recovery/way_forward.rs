@@ -12,8 +12,9 @@ use crate::diagnosis::outage::evidence::{BrokerEvidence, Conclusion};
 use crate::diagnosis::outage::strategy::Strategy;
 use crate::diagnosis::outage::strategy::next_step::{NextStep, last_resort};
 use crate::error::{ErrorKind, Failure};
+use crate::live::credentials;
+use crate::live::scaled_away::size_with_all_members;
 use crate::live::state::BrokerPod;
-use crate::live::{MAX_BROKERS, credentials};
 use crate::profile::Release;
 use crate::text::{Text, mqctl};
 
@@ -143,12 +144,10 @@ fn if_cause_remains(outage: &Outage) -> Option<Text> {
 fn scale_to_all_members(outage: &Outage) -> Option<Text> {
     let Release { target, names, .. } = &outage.release;
     let members = outage.evidence().nodes.iter().flat_map(BrokerEvidence::listed_members);
-    let ordinals = members.filter_map(|pod| BrokerPod::missing(pod).ordinal());
-    let size = ordinals.max()? + 1;
+    let size = size_with_all_members(target, names, members)?;
 
     // Only the start gate keeps the given-up brokers from starting too.
-    let is_missing = (names.pods.len() + 1..=MAX_BROKERS as usize).contains(&size);
-    (is_missing && outage.state.awaits_replacements()).then(|| {
+    outage.state.awaits_replacements().then(|| {
         let size = size.to_string();
         let scale = ["scale", "statefulset", &names.stateful_set, "--replicas", &size];
         target.kubectl(&scale).comment("brings back the member that was scaled away")
